@@ -58,9 +58,12 @@ export {
 export {
   CONFLICT_RULES,
   type ConflictRule,
+  isLockKey,
   jobFrom,
   KEPT_REASONS,
   type KeptReason,
   keptReason,
   revertActionOf,
 } from "./reverts.ts";
+export { asFolder, NameTree } from "./name_tree.ts";
+export { isJsonType, parseTypedValue } from "./typed_value.ts";

@@ -20,7 +20,7 @@ export function keptReason(
   { key, before, after }: { key: Uint8Array; before: Item | null; after: Item | null },
   { nowMs, hasEnded }: { nowMs: number; hasEnded: (leaseOf: "before" | "after") => boolean },
 ): KeptReason | undefined {
-  if (isLock(key, before?.lease) || isLock(key, after?.lease)) return "lock";
+  if (isLockKey(key, before?.lease) || isLockKey(key, after?.lease)) return "lock";
   if (before?.lease !== undefined && hasEnded("before")) return "leaseEnded";
   if (before?.expiresMs && before.expiresMs <= nowMs) return "expired";
   // This reason comes last, because a caller can override it.
@@ -46,7 +46,7 @@ export function revertActionOf(
 }
 
 /** The key of a lock or of a candidate in an election ends with the id of its lease. */
-function isLock(key: Uint8Array, lease: Item["lease"]): boolean {
+export function isLockKey(key: Uint8Array, lease: Item["lease"]): boolean {
   const id = typeof lease === "string" ? BigInt.asIntN(64, BigInt(`0x${lease}`)) : lease;
   return id !== undefined && latin1Text(key).endsWith(`/${id.toString(16)}`);
 }

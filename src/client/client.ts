@@ -9,7 +9,7 @@ import { pause } from "./deadline.ts";
 import { TokenReplacement } from "./token_replacement.ts";
 import { requestDrain } from "./drain.ts";
 import { parseEndpoint, urlOf } from "./endpoint.ts";
-import { KevaError } from "./error.ts";
+import { invalidArgument, KevaError } from "./error.ts";
 import { json } from "./json_answer.ts";
 import { diff, history } from "./history.ts";
 import { Interruption } from "./interruption.ts";
@@ -42,9 +42,11 @@ import type {
   EndpointList,
   FinishedUpgrade,
   FinishRotationOptions,
+  Folder,
   FolderListOptions,
   GetOptions,
   GrantOptions,
+  HeldLock,
   HistoryOptions,
   HistoryRoom,
   Holder,
@@ -57,6 +59,8 @@ import type {
   JsonItem,
   KeepOptions,
   KeptLease,
+  KeyReader,
+  KeySelection,
   KeysView,
   Lease,
   LeaseOptions,
@@ -64,6 +68,8 @@ import type {
   Listed,
   ListEntry,
   ListOptions,
+  Live,
+  LiveOptions,
   Lock,
   LockOptions,
   Login,
@@ -81,26 +87,37 @@ import type {
   PrefixQuotaView,
   PutAnswer,
   PutOptions,
+  ReadableWatchEvent,
   ReadyOptions,
+  RegisterOptions,
+  Registration,
   Removal,
   RevertAnswer,
   RevertOptions,
   RevisionOptions,
   Revocation,
   Rotation,
+  Schema,
   TokenChange,
   TokenOptions,
   TokenView,
   Transaction,
   TransactionAnswer,
   TransactionOptions,
+  UpdateOptions,
   UserInvitation,
-  WatchEvent,
+  ValueReader,
   WatchOptions,
   WriteOptions,
 } from "./types.ts";
 import { parseTransactionAnswer, transactionToJson, TXN_ROUTE } from "./txn.ts";
 import { watch, watchMembers } from "./watch.ts";
+import { checkFunction, checkWriteOptions, withKeys, withPrefix } from "./arguments.ts";
+import { LiveValue } from "./live.ts";
+import { KeptKey } from "./registration.ts";
+import { Updater } from "./update.ts";
+import { bodyOf, JSON_TYPE, jsonText, notJson, readable } from "./values.ts";
+import { runLocked } from "./with_lock.ts";
 
 export type { Fetch };
 
@@ -139,9 +156,6 @@ const QUOTAS = "/v1/quotas";
 const LEASES = "/v1/leases";
 const AUTHORITY = "/v1/authority";
 const CERTIFICATES = "/v1/certificates";
-const BYTES = "application/octet-stream";
-const TEXT = "text/plain; charset=utf-8";
-const JSON_TYPE = "application/json";
 
 /**
  * Reads and writes a Keva cluster. Every method throws {@link KevaError}, whose `effect` says
@@ -151,10 +165,15 @@ export class KevaClient {
   readonly #transport: Transport;
   readonly #checks: BackgroundChecks | undefined;
   readonly #timeoutMs: number;
+  readonly #updater = new Updater(this);
+  /** The live objects and registrations, which end with the client. */
+  readonly #tasks = new Set<Task>();
 
   constructor(options: KevaClientOptions) {
     const scheme = (options.caFile ?? options.certFile) === undefined ? "http" : "https";
-    const endpoints = options.endpoints.map((text) => {
+    const endpoints = [options.endpoints ?? []].flat().flatMap((text) =>
+      String(text).replace(/,\s*$/, "").split(",")
+    ).map((text) => {
       const endpoint = parseEndpoint(text, scheme);
       if (!endpoint.ok) throw badEndpoint(endpoint.error);
       return endpoint.value;
@@ -208,7 +227,7 @@ export class KevaClient {
   }
 
   /** The item, or null if the key does not exist. Linearizable unless `consistency` is `stale`. */
-  async get(key: Bytes, options: GetOptions = {}): Promise<Item | null> {
+  async get(key: Bytes, options: GetOptions = {}): Promise<Item & ValueReader | null> {
     const target = withParameters(keyTarget(bytesOf(key)), queryParametersForRead(options));
     const request = { method: "GET", target, sendsTimeout: true } as const;
     const { response, body } = await this.#send(request, options);
@@ -216,7 +235,7 @@ export class KevaClient {
     const { headers } = response;
     const expires = headers.get("keva-expires");
     const lease = headers.get("keva-lease");
-    return {
+    return readable({
       value: body,
       contentType: headers.get("content-type") ?? "",
       ...expires !== null && { expiresMs: Number(expires) },
@@ -227,18 +246,23 @@ export class KevaClient {
         version: Number(headers.get("keva-version")),
       },
       consistency: headers.get("keva-consistency") === "stale" ? "stale" : "linearizable",
-    };
+    });
   }
 
   async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<PutAnswer> {
-    const contentType = options.contentType ?? (typeof value === "string" ? TEXT : BYTES);
+    const { body, contentType: usualType } = bodyOf(value);
+    const contentType = options.contentType ?? usualType;
+    // A step of a transaction takes `ttl` in seconds, so programs in JavaScript try that here too.
+    const { ttl } = options as { readonly ttl?: number };
+    const hasEnd = (options.lease ?? options.expiresMs) !== undefined;
+    const { ttlMs = ttl && !hasEnd ? 1000 * ttl : undefined } = options;
     const answer = await this.#write("PUT", key, {
       headers: { "content-type": contentType, ...expiry(options), ...conditions(options) },
       parameters: {
-        ...options.ttlMs !== undefined && { ttl: seconds(options.ttlMs) },
+        ...ttlMs !== undefined && { ttl: seconds(ttlMs) },
         ...options.lease !== undefined && { lease: encodeURIComponent(options.lease) },
       },
-      body: bytesOf(value),
+      body,
       options,
     });
     return { revision: Number(json(answer)["revision"]) };
@@ -249,12 +273,9 @@ export class KevaClient {
     const item = await this.get(key, options);
     if (item === null) return null;
     try {
-      const value = JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(item.value)) as T;
-      return { ...item, value };
+      return { ...item, value: item.json<T>() };
     } catch (cause) {
-      const message = "the value under this key is not JSON";
-      const next = "Read it with get().";
-      throw new KevaError({ code: "notJson", effect: "none", message, next, cause });
+      throw notJson("the value under this key is not JSON", "Read it with get().", cause);
     }
   }
 
@@ -264,13 +285,7 @@ export class KevaClient {
     value: unknown,
     options: Omit<PutOptions, "contentType"> = {},
   ): Promise<PutAnswer> {
-    const text = JSON.stringify(value) as string | undefined;
-    if (text === undefined) {
-      const message = "this value cannot be converted to JSON";
-      const next = "Store null, or delete the key.";
-      throw new KevaError({ code: "notJson", effect: "none", message, next });
-    }
-    return await this.put(key, text, { ...options, contentType: JSON_TYPE });
+    return await this.put(key, jsonText(value), { ...options, contentType: JSON_TYPE });
   }
 
   async delete(key: Bytes, options: WriteOptions = {}): Promise<DeleteAnswer> {
@@ -279,14 +294,29 @@ export class KevaClient {
     return { revision: Number(revision), existed: existed === true };
   }
 
+  /** The items under a prefix, by default with their values. */
+  list(
+    prefix: Bytes,
+    options?: ListOptions,
+  ): AsyncGenerator<Listed & KeyReader & ValueReader, void, void>;
   /** The items and folders at one level, in the order of their keys. */
-  list(options: FolderListOptions): AsyncGenerator<ListEntry, void, void>;
+  list(
+    options: FolderListOptions,
+  ): AsyncGenerator<
+    (Folder | Listed & ValueReader & { readonly folder?: undefined }) & KeyReader,
+    void,
+    void
+  >;
   /**
    * Items in the order of their keys. They are read page by page. Each page is a consistent
    * snapshot. Without the option `revision`, later pages may contain later writes.
    */
-  list(options?: ListOptions): AsyncGenerator<Listed, void, void>;
-  list(options: Partial<FolderListOptions> = {}): AsyncGenerator<ListEntry, void, void> {
+  list(options?: ListOptions): AsyncGenerator<Listed & KeyReader & ValueReader, void, void>;
+  list(
+    given: Partial<FolderListOptions> | Bytes = {},
+    more?: ListOptions,
+  ): AsyncGenerator<ListEntry, void, void> {
+    const options = withPrefix(given, { values: true, ...more });
     return list(this.#pageRequests(options), options);
   }
 
@@ -303,11 +333,13 @@ export class KevaClient {
    * end of the history, the generator returns the revision after which the changes are complete.
    */
   history(options: HistoryOptions): AsyncGenerator<PastChange, number | undefined, void> {
+    options = withKeys(options, arguments[1]);
     return history(this.#historyRequests(options), options);
   }
 
   /** The keys whose items differ between two moments, in order. */
   diff(options: DiffOptions): AsyncGenerator<Difference, void, void> {
+    options = withKeys(options, arguments[1]);
     return diff(this.#historyRequests(options), options);
   }
 
@@ -324,6 +356,7 @@ export class KevaClient {
    * `conditionFailed` if one of those keys has changed after `until`. The timeout is for each part.
    */
   async revert(options: RevertOptions): Promise<RevertAnswer> {
+    options = withKeys(options, arguments[1]);
     const resolve = async (at: Moment | undefined) =>
       typeof at === "number" ? at : await this.revision({ ...options, at });
     const [since, until] = [await resolve(options.since), await resolve(options.until)];
@@ -353,8 +386,14 @@ export class KevaClient {
    * ends when the caller leaves the loop or aborts the signal. It throws only if no node answers at
    * the start, or if a node refuses the watch.
    */
-  watch(options: WatchOptions = {}): AsyncGenerator<WatchEvent, void, void> {
-    const { prefix = "", initial = false, from, timeoutMs = this.#timeoutMs, signal } = options;
+  watch(
+    given: WatchOptions | Bytes = {},
+    more?: WatchOptions,
+  ): AsyncGenerator<ReadableWatchEvent, void, void> {
+    const options = withKeys(given as WatchOptions | string, more);
+    const { key, transactions = false } = options;
+    const { prefix = key ?? "", initial = false, from, timeoutMs = this.#timeoutMs, signal } =
+      options;
     if (typeof from === "object") return this.#watchAfter(from, options);
     this.#checks?.begin();
     const parameters = {
@@ -368,11 +407,51 @@ export class KevaClient {
     const request = {
       target,
       prefix: bytesOf(prefix),
+      isExact: prefix === key,
+      transactions,
       initial,
       after,
       isStale: options.consistency === "stale",
     };
     return watch(this.#transport, { ...request, timeoutMs, signal, onInterrupted });
+  }
+
+  /**
+   * The keys under a prefix as a nested object, or the value of one key. It changes once for each
+   * transaction, and keeps its last good value during an outage or an invalid change.
+   */
+  async live<T = Record<string, unknown>>(
+    keys: Bytes | KeySelection,
+    options: LiveOptions<T> = {},
+  ): Promise<Live<T>> {
+    const given = "~standard" in options ? { schema: options as Schema<T> } : options;
+    const { key, prefix, ...more } = withPrefix(keys, undefined, ["key"]);
+    const about = { ...more, ...given, name: bytesOf(key ?? prefix), isKey: key !== undefined };
+    return await this.#start((onClose) => new LiveValue(this, { ...about, onClose }));
+  }
+
+  /**
+   * Stores what `change` returns for the present value, and returns that. If another writer was
+   * faster, `change` is called again, so it should have no other effects.
+   */
+  // deno-lint-ignore no-explicit-any -- With `unknown`, `(n = 0) => n + 1` would need an annotation.
+  async update<T = any>(
+    key: Bytes,
+    change: (value: T | undefined) => T | PromiseLike<T>,
+    options: UpdateOptions = {},
+  ): Promise<T> {
+    checkFunction(change, "update");
+    return await this.#updater.update(bytesOf(key), change, options);
+  }
+
+  /** Keeps a key stored until it is closed or this process dies. An object is stored as JSON. */
+  async register(
+    key: Bytes,
+    value: Bytes | object,
+    options: RegisterOptions = {},
+  ): Promise<Registration> {
+    const about = { ...options, key: bytesOf(key), value: value as Bytes };
+    return await this.#start((onClose) => new KeptKey(this, { ...about, onClose }));
   }
 
   /** Makes a lease. Unless it is renewed, it ends after `ttlMs` and its items are deleted. */
@@ -458,7 +537,20 @@ export class KevaClient {
    * came, also those that use etcd's API. Stop the work when the lock's `signal` aborts.
    */
   async lock(name: Bytes, options: LockOptions = {}): Promise<Lock> {
+    if (typeof options === "function") {
+      throw invalidArgument("lock takes no function", "Use withLock.");
+    }
     return await acquireLock(this, bytesOf(name), options);
+  }
+
+  /** Runs `work` under a {@link lock}, and returns its result. Throws `leaseLost` if that is lost. */
+  async withLock<T>(
+    name: Bytes,
+    work: (held: HeldLock) => T | PromiseLike<T>,
+    options: LockOptions = {},
+  ): Promise<T> {
+    checkFunction(work, "withLock");
+    return await runLocked(await this.lock(name, options), work, options.signal);
   }
 
   /** Waits until this caller leads. An election is a lock whose `value` says who holds it. */
@@ -754,9 +846,23 @@ export class KevaClient {
     return await this.#json({ method: "DELETE", target, asOf: new AsOfRevisionHeader() }, options);
   }
 
-  /** Stops the search for members, which runs in the background. Calls still work afterwards. */
+  /** Ends live objects, registrations and the search for members. Calls still work afterwards. */
   async close(): Promise<void> {
-    await this.#checks?.close();
+    await Promise.all([...this.#tasks, this.#checks].map((task) => task?.close()));
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  async #start<T extends Task>(create: (onClose: () => void) => T): Promise<T> {
+    const task: T = create(() => this.#tasks.delete(task));
+    this.#tasks.add(task);
+    await task.start().catch(async (error) => {
+      await task.close();
+      throw error;
+    });
+    return task;
   }
 
   async #changeMember<T>(
@@ -808,13 +914,17 @@ export class KevaClient {
 
   #write(method: "PUT" | "DELETE", key: Bytes, write: KeyWrite): Promise<Answer> {
     const { options, parameters = {}, ...more } = write;
+    checkWriteOptions(options);
     const target = withParameters(keyTarget(bytesOf(key)), parameters);
     const { idempotencyKey = randomKey() } = options;
     return this.#send({ method, target, sendsTimeout: true, idempotencyKey, ...more }, options);
   }
 
   /** The time becomes a revision first, or an age would mean a later one after a reconnection. */
-  async *#watchAfter(at: Moment, options: WatchOptions): AsyncGenerator<WatchEvent, void, void> {
+  async *#watchAfter(
+    at: Moment,
+    options: WatchOptions,
+  ): AsyncGenerator<ReadableWatchEvent, void, void> {
     const revision = options.after === undefined ? await this.revision({ ...options, at }) : 0;
     yield* this.watch({ ...options, from: revision + 1 });
   }
@@ -840,6 +950,8 @@ export class KevaClient {
     return this.#transport.send({ ...request, ...mark, timeoutMs, signal: options.signal });
   }
 }
+
+type Task = { start(): Promise<void>; close(): Promise<void> };
 
 type Call = Omit<Request, "timeoutMs" | "signal">;
 

@@ -27,7 +27,8 @@ export type KevaErrorDetails = {
 /**
  * A call that failed. `code` comes from the node (`noLeader`, `valueTooLarge`, …) or from the
  * client: `unreachable`, `tlsFailed`, `connectionLost`, `timeout`, `aborted`, `notKeva`, `notJson`,
- * `badEndpoint`, `nodeUnknown`, `tokenUnsendable`, `credentialsUnreadable`, `leaseLost`, `lockBusy`.
+ * `badEndpoint`, `nodeUnknown`, `tokenUnsendable`, `credentialsUnreadable`, `leaseLost`, `lockBusy`,
+ * `valueInvalid`, `keyTaken`.
  */
 export class KevaError extends Error {
   override readonly name = "KevaError";
@@ -128,4 +129,14 @@ async function problemOf(response: Response): Promise<Record<string, unknown> | 
   } catch {
     return null;
   }
+}
+
+export function invalidArgument(message: string, next: string): KevaError {
+  return new KevaError({ code: "parameterInvalid", effect: "none", message, next });
+}
+
+/** Whether the cluster refuses the client's credentials, or the client those of the cluster. */
+export function isLockedOut(error: unknown): error is KevaError {
+  return error instanceof KevaError && !error.isTemporary &&
+    (error.status === 401 || error.status === 403 || error.code === "tlsFailed");
 }

@@ -3,7 +3,8 @@
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import { KevaError, notKevaError } from "./error.ts";
 import { bytesFromJsonField, pickLeaseOrExpiry } from "./json_fields.ts";
-import type { WatchEvent } from "./types.ts";
+import type { ReadableWatchEvent } from "./types.ts";
+import { readable } from "./values.ts";
 
 /** Decodes one event. Returns null for kinds of events that this version does not know. */
 export type EventDecoder<T> = (message: EventSourceMessage) => T | null;
@@ -38,7 +39,9 @@ export async function* readEvents<T>(
   }
 }
 
-export function decodeWatchEvent({ event: kind, data, id }: EventSourceMessage): WatchEvent | null {
+export function decodeWatchEvent(
+  { event: kind, data, id }: EventSourceMessage,
+): ReadableWatchEvent | null {
   const fields = parseEventData(data);
   // An empty id means that a watch cannot continue after this event.
   const common = { revision: Number(fields["revision"]), ...id && { id } };
@@ -46,10 +49,10 @@ export function decodeWatchEvent({ event: kind, data, id }: EventSourceMessage):
     case "put": {
       const [key, value] = [bytesIn(fields, "key"), bytesIn(fields, "value")];
       const contentType = String(fields["contentType"] ?? "");
-      return { kind, key, value, contentType, ...pickLeaseOrExpiry(fields), ...common };
+      return readable({ kind, key, value, contentType, ...pickLeaseOrExpiry(fields), ...common });
     }
     case "delete":
-      return { kind, key: bytesIn(fields, "key"), ...common };
+      return readable({ kind, key: bytesIn(fields, "key"), ...common });
     case "synced":
     case "progress":
     case "reset":

@@ -3,6 +3,7 @@
 import { utf8 } from "../base/mod.ts";
 import { base64 } from "./json_fields.ts";
 import type { Bytes, Moment } from "./types.ts";
+import { invalidArgument } from "./error.ts";
 
 const KEY_ROUTE = "/v1/storage/key/";
 const UNRESERVED = /[A-Za-z0-9_~.-]/;
@@ -24,14 +25,38 @@ export function keyTarget(key: Uint8Array): string {
 }
 
 export function bytesOf(data: Bytes): Uint8Array {
-  return typeof data === "string" ? utf8(data) : data;
+  if (typeof data === "string") return utf8(data);
+  if (data instanceof Uint8Array) return data;
+  // JavaScript can pass anything, and under Jest a Buffer is no instance of our Uint8Array.
+  const other: unknown = data;
+  if (ArrayBuffer.isView(other)) {
+    return new Uint8Array(other.buffer, other.byteOffset, other.byteLength);
+  }
+  if (isBinary(other) || (Array.isArray(other) && other.every((one) => one === (one & 0xff)))) {
+    return new Uint8Array(other as ArrayBuffer);
+  }
+  throw invalidArgument(
+    `a key cannot be of the type ${typeNameOf(other)}`,
+    'Give text such as "users/ann", or bytes.',
+  );
+}
+
+export function isBinary(value: unknown): boolean {
+  return ArrayBuffer.isView(value) || typeNameOf(value) === "ArrayBuffer";
+}
+
+export function typeNameOf(value: unknown): string {
+  return Object.prototype.toString.call(value).slice("[object ".length, -1);
 }
 
 /** A query parameter: text as `name`, and bytes as `name64` in base64url. */
 export function bytesParameter(name: string, bytes: Bytes | undefined): Record<string, string> {
   if (bytes === undefined) return {};
   if (typeof bytes === "string") return { [name]: encodeURIComponent(bytes) };
-  const base64url = base64(bytes).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
+  const base64url = base64(bytesOf(bytes)).replaceAll("+", "-").replaceAll("/", "_").replaceAll(
+    "=",
+    "",
+  );
   return { [`${name}64`]: base64url };
 }
 

@@ -4,7 +4,15 @@ import { compareBytes, EMPTY, folderOf, latin1Bytes, prefixEnd } from "../base/m
 import { KevaError, notKevaError } from "./error.ts";
 import { bytesFromJsonField, pickLeaseOrExpiry } from "./json_fields.ts";
 import { bytesOf, bytesParameter, momentParameter, withParameters } from "./key_target.ts";
-import type { FolderListOptions, ListEntry, ListOptions, RevisionOptions } from "./types.ts";
+import type {
+  FolderListOptions,
+  KeyReader,
+  ListEntry,
+  ListOptions,
+  RevisionOptions,
+  ValueReader,
+} from "./types.ts";
+import { readable } from "./values.ts";
 
 export type ListPageFetcher = (target: string) => Promise<Record<string, unknown>>;
 
@@ -25,7 +33,7 @@ type Page = {
 export async function* list(
   requestPage: ListPageFetcher,
   options: Partial<FolderListOptions>,
-): AsyncGenerator<ListEntry, void, void> {
+): AsyncGenerator<ListEntry & KeyReader & ValueReader, void, void> {
   let read = readPage;
   let rest = options;
   for (let left = options.limit ?? Infinity; left > 0;) {
@@ -36,7 +44,7 @@ export async function* list(
       read = readAndGroupPage;
       return read(requestPage, request);
     });
-    yield* entries;
+    yield* entries.map(readable);
     if (next === undefined) return;
     left -= entries.length;
     rest = { ...rest, after: next, ...rest.revision !== undefined && { revision } };

@@ -11,8 +11,9 @@
  */
 
 export { type Fetch, KevaClient, type KevaClientOptions } from "./client.ts";
+export { connect, type ConnectOptions } from "./connect.ts";
 export type { Credentials } from "./credentials.ts";
-export { type Effect, KevaError } from "./error.ts";
+export { type Effect, isLockedOut, KevaError } from "./error.ts";
 export { type Endpoint, parseEndpoint, parseEndpoints, PORT_STANDARD, urlOf } from "./endpoint.ts";
 /** @internal For the command line. */
 export { HeldRevert, type ValueKeeper } from "./held_revert.ts";

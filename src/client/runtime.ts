@@ -12,7 +12,10 @@ type Modules = {
 };
 
 type Runtime = {
-  readonly process?: { getBuiltinModule?(name: string): unknown };
+  readonly process?: {
+    readonly env?: Record<string, string | undefined>;
+    getBuiltinModule?(name: string): unknown;
+  };
   readonly Deno?: { createHttpClient(options: object): unknown };
 };
 
@@ -22,6 +25,11 @@ export type TlsTexts = Readonly<Record<"ca" | "cert" | "key", string | undefined
 /** Idle connections are closed before a node would, which could lose a request. */
 const IDLE_MS_MAX = 15_000;
 const STATUSES_WITHOUT_BODY = [204, 205, 304];
+
+/** An environment variable. An empty one counts as unset. */
+export function variable(name: string): string | undefined {
+  return (globalThis as Runtime).process?.env?.[name]?.trim() || undefined;
+}
 
 export function builtIn<Name extends keyof Modules>(name: Name): Modules[Name] {
   const module = (globalThis as Runtime).process?.getBuiltinModule?.(name);

@@ -8,6 +8,7 @@ import type {
   TransactionResult,
   TransactionStep,
 } from "./types.ts";
+import { bytesOf, isBinary } from "./key_target.ts";
 
 export const TXN_ROUTE = "/v1/storage/txn";
 
@@ -39,8 +40,10 @@ export function parseTransactionAnswer(json: Record<string, unknown>): Transacti
 function encoded(operation: TransactionCheck | TransactionStep): Record<string, unknown> {
   const fields: Record<string, unknown> = {};
   for (const [name, value] of Object.entries(operation)) {
-    if (value instanceof Uint8Array) fields[`${name}Base64`] = base64(value);
-    else fields[name] = typeof value === "bigint" ? String(value) : value;
+    if (isBinary(value)) fields[`${name}Base64`] = base64(bytesOf(value as Uint8Array));
+    else if (name === "ttlMs" && value !== undefined) {
+      fields["ttl"] = Math.round(Number(value)) / 1000;
+    } else fields[name] = typeof value === "bigint" ? String(value) : value;
   }
   return fields;
 }

@@ -12,11 +12,14 @@ import { KevaError, notKevaError } from "./error.ts";
 import { decodeWatchEvent, type EventDecoder, parseEventData, readEvents } from "./event_stream.ts";
 import { Interruption } from "./interruption.ts";
 import type { Stream, Transport } from "./transport.ts";
-import type { InterruptionOptions, MemberUpdate, WatchEvent } from "./types.ts";
+import type { InterruptionOptions, MemberUpdate, ReadableWatchEvent } from "./types.ts";
 
 export type WatchRequest = InterruptionOptions & {
   readonly target: string;
   readonly prefix: Uint8Array;
+  /** Whether only the key `prefix` is wanted. */
+  readonly isExact: boolean;
+  readonly transactions: boolean;
   /** Whether the existing items come first. Has no effect with `after`. */
   readonly initial: boolean;
   /** The id of the event after which to begin. */
@@ -50,7 +53,7 @@ const LOST_ID = "999999999999999";
 export async function* watch(
   transport: Transport,
   request: WatchRequest,
-): AsyncGenerator<WatchEvent, void, void> {
+): AsyncGenerator<ReadableWatchEvent, void, void> {
   const handle = new WatchHandle(request.prefix);
   transport.watches.add(handle);
   try {
@@ -79,7 +82,7 @@ class WatchHandle {
 async function* follow(
   transport: Transport,
   { handle, ...request }: WatchRequest & { readonly handle: WatchHandle },
-): AsyncGenerator<WatchEvent, void, void> {
+): AsyncGenerator<ReadableWatchEvent, void, void> {
   const position = new Position(request);
   let pauseMs = PAUSE_MS_MIN;
   const interruption = new Interruption(request);
@@ -91,7 +94,11 @@ async function* follow(
     const connection = handle.connection = new WatchConnection(transport, { ...request, mayMove });
     try {
       let isOpening = true;
-      for await (const event of connection.events(position.connect(), decodeWatchEvent)) {
+      const headers = {
+        ...position.connect(),
+        ...request.transactions && { "keva-transactions": "true" },
+      };
+      for await (const event of connection.events(headers, decodeWatchEvent)) {
         if (handle.isReset) break;
         const isStart = isOpening && position.isStart(event, connection.startId);
         isOpening = false;
@@ -100,6 +107,7 @@ async function* follow(
         if (position.takeReset()) yield { kind: "reset", revision: position.revision };
         position.moveTo(event);
         pauseMs = PAUSE_MS_MIN;
+        if (request.isExact && "key" in event && event.key.length > request.prefix.length) continue;
         yield event;
       }
       position.startAt(connection.startId);
@@ -181,7 +189,7 @@ class Position {
     return needsReset;
   }
 
-  moveTo({ kind, revision, id }: WatchEvent): void {
+  moveTo({ kind, revision, id }: ReadableWatchEvent): void {
     // After a restore from a backup, the cluster continues from an older revision.
     this.revision = kind === "reset" ? revision : Math.max(this.revision, revision);
     // After a reset, a watch with `initial` gets all items again.
@@ -191,7 +199,7 @@ class Position {
   }
 
   /** Whether an event only marks the start of a connection, so that the caller does not need it. */
-  isStart({ kind, id }: WatchEvent, startId: string | undefined): boolean {
+  isStart({ kind, id }: ReadableWatchEvent, startId: string | undefined): boolean {
     if (this.#id !== undefined) return false;
     return this.#initial ? kind === "reset" : kind === "progress" && id === startId;
   }

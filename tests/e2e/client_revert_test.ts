@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { KevaClient } from "../../src/client/mod.ts";
 import { clusterTest } from "./support/cluster.ts";
-import { until } from "../support/wait.ts";
 
 const OPTIONS = { nodes: 1, settings: "[storage]\nhistory_bytes = 2000000\n" };
 
@@ -73,32 +72,5 @@ clusterTest(
     assert.equal((await client.revert({ prefix: "q/", since, inParts: true })).reverted, 3_300);
     assert.deepEqual(await sizesOf(client, "q/"), [1_000]);
     await client.close();
-  },
-);
-
-clusterTest(
-  "a token for a prefix learns how much the cluster's quota has left",
-  { nodes: 1 },
-  async ({ cluster }) => {
-    await cluster.start();
-    const options = {
-      endpoints: [cluster.node("n1").endpoint],
-      discover: false,
-      timeoutMs: 60_000,
-    };
-    const admin = new KevaClient(options);
-    const root = await admin.createToken("root");
-    await admin.addPolicy("p, root, *, admin");
-    const { token } = await new KevaClient({ ...options, token: root.token }).createToken(
-      "app",
-      [],
-      { prefixes: ["app/"] },
-    );
-    const app = new KevaClient({ ...options, token });
-    await until(
-      "the quota is known",
-      async () => (await app.historyRoom({ prefix: "app/" })).quotas?.length === 1,
-    );
-    assert.deepEqual((await app.historyRoom({ prefix: "other/" })).quotas, []);
   },
 );

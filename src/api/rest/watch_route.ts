@@ -62,6 +62,11 @@ export const watchRoute: Route = defineRoute({
   },
   headers: {
     "Last-Event-ID": textParameter("The id of the last event that was seen: go on behind it.", "1"),
+    // This is a header, because older nodes refuse a parameter that they do not know.
+    "Keva-Transactions": textParameter(
+      "With true, a progress event follows the last change of each transaction.",
+      "true",
+    ),
   },
   responses: success("Events, without an end.", { "text/event-stream": null }),
   errors: [...READ_ERRORS, ...REVISION_ERRORS, "keyTooLong"],
@@ -72,7 +77,8 @@ export const watchRoute: Route = defineRoute({
       : mapOk(resumed(lastEventId), (after) => ({ after }));
     if (!start.ok) return start;
     const resumes = lastEventId !== null;
-    const watch = { prefix, initial, ...start.value, resumes, consistency };
+    const marksRevisions = request.header("keva-transactions") === "true";
+    const watch = { prefix, initial, ...start.value, resumes, consistency, marksRevisions };
     // A client that loses its connection during the initial items must get them again. Without an
     // event id it would resume at `from` and skip them, so they are preceded by the id 0.
     const idBeforeItems = from === undefined ? "" : "0";

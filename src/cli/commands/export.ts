@@ -1,11 +1,17 @@
 /** `keva export`: writes items as lines of JSON, or as configuration. */
 
-import { CommandError, DiskError, printableText, shellPath, usageError } from "../../base/mod.ts";
+import {
+  asFolder,
+  CommandError,
+  DiskError,
+  printableText,
+  shellPath,
+  usageError,
+} from "../../base/mod.ts";
 import { type Consistency, type KevaClient, KevaError, type Moment } from "../../client/mod.ts";
 import { isStandardOutput } from "../../host/mod.ts";
 import type { Context } from "../context.ts";
 import { connect, type ConnectOptions } from "../connect/connect.ts";
-import { asFolder } from "../formats/entry.ts";
 import { type Format, formatOfFile, formatOption } from "../formats/format_option.ts";
 import { type ItemSink, openSink } from "../formats/item_sink.ts";
 import { cannotWrite } from "../formats/output.ts";

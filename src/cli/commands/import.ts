@@ -2,6 +2,7 @@
 
 import { Option } from "@commander-js/extra-typings";
 import {
+  asFolder,
   bytesText,
   CommandError,
   EMPTY,
@@ -16,7 +17,6 @@ import { type KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { connect, type ConnectOptions } from "../connect/connect.ts";
 import { resolvePath } from "../formats/directory.ts";
-import { asFolder } from "../formats/entry.ts";
 import { type Format, formatOfFile, formatOption } from "../formats/format_option.ts";
 import { changeLines, compare, exceededQuota, store } from "../formats/import_changes.ts";
 import type { ImportSource, SourceItem } from "../formats/import_changes.ts";

@@ -1,11 +1,10 @@
 /** `keva run`: runs a program with keys as its environment variables. */
 
 import { InvalidArgumentError } from "@commander-js/extra-typings";
-import { usageError } from "../../base/mod.ts";
+import { asFolder, usageError } from "../../base/mod.ts";
 import { LastingConnection } from "../connect/lasting.ts";
 import type { Context } from "../context.ts";
 import { QuietExit } from "../error.ts";
-import { asFolder } from "../formats/entry.ts";
 import { parseKey, parsePrefix } from "../io/key_argument.ts";
 import {
   clientCommand,

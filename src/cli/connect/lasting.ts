@@ -116,9 +116,3 @@ export class LastingConnection {
     }
   }
 }
-
-/** Whether the cluster refuses the command's credentials, or the command the cluster's. */
-export function isLockedOut(error: unknown): error is KevaError {
-  return error instanceof KevaError && !error.isTemporary &&
-    (error.status === 401 || error.status === 403 || error.code === "tlsFailed");
-}

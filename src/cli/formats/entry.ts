@@ -1,6 +1,6 @@
 /** What every format reads and writes: values with names that are relative to a prefix. */
 
-import { CommandError, concat, fromUtf8, printedKey, utf8 } from "../../base/mod.ts";
+import { CommandError, fromUtf8, printedKey, utf8 } from "../../base/mod.ts";
 
 export const TEXT_TYPE = "text/plain; charset=utf-8";
 
@@ -14,12 +14,6 @@ export type Entry = {
 
 /** Reports something in a file that its author may have meant differently. */
 export type WarnOfLine = (line: number | undefined, warning: string) => void;
-
-/** Adds a slash to a prefix that ends in a letter or digit, or `app` would include `apple/`. */
-export function asFolder(prefix: Uint8Array): Uint8Array {
-  const endsInWord = /[\p{L}\p{M}\p{N}]$/u.test(new TextDecoder().decode(prefix));
-  return endsInWord ? concat([prefix, utf8("/")]) : prefix;
-}
 
 /** The value as text. Throws {@link CommandError} if it is binary. */
 export function textOf({ name, value }: Entry): string {

@@ -4,7 +4,7 @@
  * which lets an export tell `8080` from `"8080"`.
  */
 
-import { bytesText, fromUtf8, limits, utf8 } from "../../base/mod.ts";
+import { bytesText, fromUtf8, limits, NameTree, utf8 } from "../../base/mod.ts";
 import { type Entry, TEXT_TYPE, textOf, type WarnOfLine } from "./entry.ts";
 import { fitsJson, json } from "./json.ts";
 import { toml } from "./toml.ts";
@@ -13,9 +13,6 @@ import type { Mapping, Member, Tree, TreeFormat } from "./tree.ts";
 import { yaml } from "./yaml.ts";
 
 export const TREE_FORMATS = { json, yaml, toml };
-
-/** Keys with more slashes keep the rest in their name, so that no parser runs out of stack. */
-const DEPTH_MAX = 32;
 
 /** Throws {@link FormatError}. */
 export function readNested(format: TreeFormat, text: string, warn: WarnOfLine): Entry[] {
@@ -79,28 +76,19 @@ function storedValue(
 
 /** The entries must be in the order of their keys. Throws `CommandError` for a binary value. */
 export function writeNested(format: TreeFormat, entries: readonly Entry[]): string {
-  const root = newMapping();
-  const folders = new Set<Tree>();
+  const root = new NameTree<Tree>();
   for (const entry of entries) {
-    let [mapping, rest] = [root, entry.name];
-    for (let depth = 0; depth < DEPTH_MAX; depth++) {
-      const slash = rest.indexOf("/");
-      if (slash <= 0 || slash === rest.length - 1) break;
-      const name = rest.slice(0, slash);
-      if (!mapping.members.has(name)) {
-        const value = newMapping();
-        folders.add(value);
-        mapping.members.set(name, { value });
-      }
-      const { value } = mapping.members.get(name) as Member;
-      // If `a` has a value of its own, `a/b` stands beside it with the slash in its name.
-      if (!folders.has(value)) break;
-      [mapping, rest] = [value as Mapping, rest.slice(slash + 1)];
-    }
-    const value = typedValue(entry) ?? { kind: "string", text: textOf(entry) };
-    mapping.members.set(rest, { value });
+    root.set(entry.name, typedValue(entry) ?? { kind: "string", text: textOf(entry) });
   }
-  return format.write(root);
+  return format.write(mappingOf(root));
+}
+
+function mappingOf({ members }: NameTree<Tree>): Mapping {
+  const mapping = newMapping();
+  for (const [name, one] of members) {
+    mapping.members.set(name, { value: one instanceof NameTree ? mappingOf(one) : one.value });
+  }
+  return mapping;
 }
 
 /**

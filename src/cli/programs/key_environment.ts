@@ -11,8 +11,7 @@ import {
   type Timer,
   unlessAborted,
 } from "../../base/mod.ts";
-import { type KevaClient, KevaError } from "../../client/mod.ts";
-import { isLockedOut } from "../connect/lasting.ts";
+import { isLockedOut, type KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { warn } from "../io/messages.ts";
 import { keyVariables, type PrefixItems, type VariableOptions } from "./key_variables.ts";

@@ -55,6 +55,8 @@ export type WatchRequest = {
   readonly resumes?: boolean;
   /** Whether to send the existing items at the start (unless `after` is set) and after resets. */
   readonly initial: boolean;
+  /** Whether a `progress` event follows the last change of each revision. */
+  readonly marksRevisions?: boolean;
   /** With `stale`, the watch begins without asking other nodes. The default is `linearizable`. */
   readonly consistency?: Consistency;
 };
@@ -84,6 +86,8 @@ export class Watch {
   #isLong = false;
   /** The initial items that have not been sent yet. */
   #items: InitialItems | null = null;
+  /** The revision whose end has not been marked yet. */
+  #unmarked: Revision | undefined;
   #ended = false;
 
   /** Starts a watch. Fails if the caller may watch nothing, or the policy is still loading. */
@@ -101,6 +105,7 @@ export class Watch {
     const { after = now } = request;
     const start = after.revision > now.revision ? CURSOR_BEFORE_HISTORY : after;
     this.#cursor = new WatchCursor(waker, request.prefix, start);
+    this.#unmarked = request.after?.revision;
     this.#lastEventsAtMs = options.clock.now();
     if (request.initial && request.after === undefined) this.#beginInitial();
   }
@@ -213,12 +218,29 @@ export class Watch {
     // The state may have been replaced during the read. The next read then ends in a reset.
     this.#more = history.hasAnyAfter(batch.upTo) || !history.hasAllAfter(batch.upTo);
     this.#isLong = this.#more && (batch.isFull ?? this.#isLong);
-    return this.#permissions.filter(batch.changes).map(eventOf);
+    const changes = this.#permissions.filter(batch.changes);
+    return this.#options.request.marksRevisions ? this.#withMarks(changes) : changes.map(eventOf);
+  }
+
+  #withMarks(changes: readonly Change[]): WatchEvent[] {
+    const events: WatchEvent[] = [];
+    const goOnTo = (next: Revision | undefined) => {
+      const revision = this.#unmarked;
+      if (revision !== undefined && revision !== next) events.push({ kind: "progress", revision });
+      this.#unmarked = next;
+    };
+    for (const change of changes) {
+      goOnTo(change.revision);
+      events.push(eventOf(change));
+    }
+    if (!this.#more || this.revision !== this.#unmarked) goOnTo(undefined);
+    return events;
   }
 
   #reset(): WatchEvent {
     const { replica, request } = this.#options;
     this.#cursor.moveTo(replica.state.now);
+    this.#unmarked = undefined;
     if (request.initial) this.#beginInitial();
     else this.#ended = true;
     return { kind: "reset", revision: this.#cursor.revision };

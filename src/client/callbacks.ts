@@ -1,0 +1,19 @@
+/** Calls the program from background work, which must outlast the program's mistakes. */
+
+/** The default for failures that no call could throw. */
+export function warnOnConsole({ message }: { readonly message: string }): void {
+  // deno-lint-ignore keva/no-ambient -- The programs that use the client have no ports.
+  console.warn(`keva: ${message}`);
+}
+
+/** Does not wait for `callback`. If that throws or rejects, `onFailure` gets the error. */
+export async function notify(
+  callback: () => unknown,
+  onFailure: (error: Error) => void = warnOnConsole,
+): Promise<void> {
+  try {
+    await callback();
+  } catch (error) {
+    onFailure(error instanceof Error ? error : new Error(String(error)));
+  }
+}

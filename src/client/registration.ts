@@ -1,0 +1,163 @@
+/** Holds a key on a lease, and stores it again whenever it has been lost. */
+
+import { printedKey } from "../base/mod.ts";
+import { notify, warnOnConsole } from "./callbacks.ts";
+import { pause } from "./deadline.ts";
+import { invalidArgument, isLockedOut, KevaError } from "./error.ts";
+import type { LeaseRenewer } from "./kept_lease.ts";
+import type {
+  Bytes,
+  CallOptions,
+  KeyCalls,
+  Lease,
+  RegisterOptions,
+  Registration,
+} from "./types.ts";
+
+type Client = KeyCalls & LeaseRenewer & {
+  grantLease(ttlMs: number, options: CallOptions): Promise<Lease>;
+  revokeLease(id: string): Promise<boolean>;
+};
+
+type Options = RegisterOptions & {
+  readonly key: Uint8Array;
+  readonly value: Bytes;
+  readonly onClose: () => void;
+};
+
+const TTL_MS = 15_000;
+const TTL_MS_MIN = 1_000;
+/** Enough renewals that three in a row may fail. */
+const RENEWALS_PER_TTL = 4;
+/** However long the lease lasts, a deleted key is noticed within this time. */
+const INTERVAL_MS_MAX = 5_000;
+
+export class KeptKey implements Registration {
+  readonly #client: Client;
+  readonly #options: Options;
+  readonly #ttlMs: number;
+  readonly #ended = new AbortController();
+  readonly #lockedOut = new AbortController();
+  #isTakenOver = false;
+  #refusals = 0;
+  #lease: string | undefined;
+  #keeping: Promise<void> | undefined;
+  #closing: Promise<void> | undefined;
+
+  constructor(client: Client, options: Options) {
+    this.#client = client;
+    this.#options = options;
+    this.#ttlMs = options.ttlMs ?? TTL_MS;
+    if (!(this.#ttlMs >= TTL_MS_MIN)) {
+      throw invalidArgument(`ttlMs must be at least ${TTL_MS_MIN}`, "Give it in milliseconds.");
+    }
+  }
+
+  get lockedOut(): AbortSignal {
+    return this.#lockedOut.signal;
+  }
+
+  start(): Promise<void> {
+    const stored = this.#store();
+    this.#keeping = stored.then(() => this.#keep(), () => {});
+    return stored;
+  }
+
+  close(): Promise<void> {
+    return this.#closing ??= this.#remove().finally(this.#options.onClose);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  async #store(): Promise<void> {
+    const [client, { key, value, signal, timeoutMs }] = [this.#client, this.#options];
+    const call = { ...signal && { signal }, ...timeoutMs && { timeoutMs } };
+    const item = await client.get(key, call);
+    if (item !== null && item.lease === undefined) {
+      throw this.#taken("exists without a lease, so it is other data");
+    }
+    // A restart must not have to wait until the lease of a crashed predecessor expires.
+    if (item !== null) this.#report(this.#taken("is taken over from another lease"));
+    const lease = this.#lease = (await client.grantLease(this.#ttlMs, call)).id;
+    await client.put(key, value, { lease, ...call });
+  }
+
+  async #remove(): Promise<void> {
+    this.#ended.abort();
+    await this.#keeping;
+    if (this.#lease === undefined || (this.lockedOut.aborted && this.#refusals > 0)) return;
+    await this.#client.revokeLease(this.#lease).catch((error) =>
+      this.#report(error, "the key stays until its lease expires: ")
+    );
+  }
+
+  async #keep(): Promise<void> {
+    const { signal } = this.#ended;
+    const intervalMs = Math.min(this.#ttlMs / RENEWALS_PER_TTL, INTERVAL_MS_MAX);
+    for (let hasFailed = false, renewedAtMs = performance.now();;) {
+      await pause(intervalMs, signal);
+      try {
+        await this.#renew({ signal, timeoutMs: Math.ceil(2 * intervalMs) });
+        if (hasFailed) this.#restored("is renewed again");
+        [hasFailed, renewedAtMs, this.#refusals] = [false, performance.now(), 0];
+      } catch (error) {
+        if (signal.aborted) return;
+        // A single TLS failure at the end of an outage says nothing about the certificates.
+        this.#refusals = isLockedOut(error) ? this.#refusals + 1 : 0;
+        if (this.#refusals > 1 && performance.now() >= renewedAtMs + this.#ttlMs) {
+          this.#lockedOut.abort(error);
+        }
+        if (!hasFailed) {
+          this.#report(error as KevaError, `${printedKey(this.#options.key)} may expire: `);
+        }
+        hasFailed = true;
+      }
+    }
+  }
+
+  async #renew(call: CallOptions): Promise<void> {
+    const [client, { key, value }] = [this.#client, this.#options];
+    const { id: lease } = await client.renewLease(this.#lease as string, call).catch((error) => {
+      // Older nodes refuse a new token the lease of the former one once that has lost its key.
+      const isLost = error instanceof KevaError &&
+        ["leaseMissing", "forbidden"].includes(error.code);
+      if (!isLost) throw error;
+      return client.grantLease(this.#ttlMs, call);
+    });
+    this.#lease = lease;
+    // A key that a successor has taken over is left to it, or the two would take turns for ever.
+    const item = await client.get(key, call);
+    const wasTakenOver = this.#isTakenOver;
+    this.#isTakenOver = item !== null && item.lease !== lease;
+    if (this.#isTakenOver && !wasTakenOver) {
+      this.#report(this.#taken("was taken over; waiting until it is free"));
+    }
+    if (item !== null) return;
+    await client.put(key, value, { lease, ifRevision: 0, ...call });
+    this.#restored("was gone, and is registered again");
+  }
+
+  #taken(what: string): KevaError {
+    const message = `${printedKey(this.#options.key)} ${what}`;
+    return new KevaError({
+      code: "keyTaken",
+      effect: "none",
+      message,
+      next: "Register another key.",
+    });
+  }
+
+  #report(cause: KevaError, context = ""): void {
+    const { onError = warnOnConsole } = this.#options;
+    void notify(() =>
+      onError(new KevaError({ ...cause, message: context + cause.message, cause }))
+    );
+  }
+
+  #restored(what: string): void {
+    const { key, onRestored } = this.#options;
+    void notify(() => onRestored?.(`${printedKey(key)} ${what}`));
+  }
+}

@@ -1,0 +1,148 @@
+/** Changes a value by compare-and-swap, and tries again if another writer was faster. */
+
+import { isJsonType, latin1Text, printedKey, unlessAborted } from "../base/mod.ts";
+import { Deadline, pause } from "./deadline.ts";
+import { KevaError } from "./error.ts";
+import { isBinary } from "./key_target.ts";
+import type { CallOptions, Item, KeyCalls, UpdateOptions } from "./types.ts";
+import { isJsonData, JSON_TYPE, jsonOf, jsonText, notJson, readable, settingOf } from "./values.ts";
+
+type Change<T> = (value: T | undefined) => T | PromiseLike<T>;
+type Stored = Item & { readonly key: Uint8Array };
+
+const TIMEOUT_MS = 60_000;
+/** An update that takes longer lets the next one begin, so a callback that hangs stops no other. */
+const TURN_MS = 1_000;
+/** The pause after a conflict is random up to a bound, which doubles within these limits. */
+const PAUSE_MS = { min: 10, max: 1_000 };
+
+export class Updater {
+  readonly #client: KeyCalls;
+  /** For each key, when the turn of its last update ends. Updates that take turns have no conflicts. */
+  readonly #turns = new Map<string, Promise<void>>();
+
+  constructor(client: KeyCalls) {
+    this.#client = client;
+  }
+
+  async update<T>(key: Uint8Array, change: Change<T>, options: UpdateOptions): Promise<T> {
+    const [name, ended] = [latin1Text(key), new AbortController()];
+    const before = this.#turns.get(name) ?? Promise.resolve();
+    const turn = before.then(() => pause(TURN_MS, ended.signal)).then(() => {
+      if (this.#turns.get(name) === turn) this.#turns.delete(name);
+    });
+    this.#turns.set(name, turn);
+    const deadline = new Deadline(options.timeoutMs ?? TIMEOUT_MS, options.signal);
+    const { signal } = deadline;
+    try {
+      await unlessAborted(before, signal);
+      for (let boundMs = PAUSE_MS.min;; boundMs = Math.min(2 * boundMs, PAUSE_MS.max)) {
+        const done = await this.#attempt(key, change, { ...options, signal });
+        if (done) return done.value;
+        const [random = 0] = crypto.getRandomValues(new Uint8Array(1));
+        await pause(boundMs * random / 255, signal);
+      }
+    } catch (error) {
+      const isAborted = error instanceof KevaError
+        ? error.code === "aborted"
+        : error === signal.reason;
+      throw signal.aborted && isAborted ? unfinished(key, deadline, error) : error;
+    } finally {
+      deadline.clear();
+      ended.abort();
+    }
+  }
+
+  /** Null after a conflict. */
+  async #attempt<T>(
+    key: Uint8Array,
+    change: Change<T>,
+    { signal, asJob, ttlMs }: UpdateOptions & Required<Pick<CallOptions, "signal">>,
+  ): Promise<{ value: T } | null> {
+    const item = await this.#client.get(key, { signal });
+    const old = item && decode({ ...item, key });
+    const value = await unlessAborted(Promise.resolve(change(old?.value as T)), signal);
+    checkResult(key, value);
+    const isRaw = typeof value === "string" && old?.takesRawText;
+    const { lease, expiresMs, revision: ifRevision = 0 } = item ?? {};
+    const lifetime = ttlMs !== undefined
+      ? { ttlMs }
+      : lease !== undefined
+      ? { lease }
+      : expiresMs !== undefined && { expiresMs };
+    const contentType = old?.contentType ?? JSON_TYPE;
+    try {
+      await this.#client.put(key, isRaw ? value : jsonText(value), {
+        ...lifetime,
+        contentType,
+        ifRevision,
+        signal,
+        asJob,
+      });
+      return { value };
+    } catch (error) {
+      if (!(error instanceof KevaError)) throw error;
+      const isGone = error.code === "leaseMissing" && error.effect === "none";
+      if (isGone || error.code === "conditionFailed") return null;
+      if (error.effect === "none") throw error;
+      throw new KevaError({
+        ...error,
+        message: error.message,
+        next: MAY_HAVE_HAPPENED,
+        cause: error,
+      });
+    }
+  }
+}
+
+const MAY_HAVE_HAPPENED = "The update may have happened, so read the key before you repeat it.";
+
+/** Text is parsed if it is JSON, because a counter that `keva put` has set to 5 must not become 51. */
+function decode(item: Stored): { value: unknown; contentType: string; takesRawText: boolean } {
+  const [text, setting] = [readable(item).text(), settingOf(item)];
+  const isText = setting === text;
+  const contentType = isText || isJsonType(item.contentType) ? item.contentType : JSON_TYPE;
+  let value = setting;
+  try {
+    if (isText) value = jsonOf(item);
+  } catch {
+    return { value, contentType, takesRawText: true };
+  }
+  // The strings are taken out in two steps, because one pattern could exhaust the stack.
+  const numbers = text.replace(/\\./g, "").replace(/"[^"]*"/g, "").match(/[\d.]{16,}/g) ?? [];
+  if (numbers.some((one) => !one.includes(".") && String(Number(one)) !== one)) {
+    throw notJson(
+      `${printedKey(item.key)} has an integer that JavaScript would round`,
+      "Use get and put, or the step sum of txn.",
+    );
+  }
+  return { value, contentType, takesRawText: isText && typeof value !== "string" };
+}
+
+/** JSON would silently store null for NaN, and an empty object for a Map. */
+function checkResult(key: Uint8Array, result: unknown): void {
+  JSON.stringify(result, (name, value) => {
+    const isLost = typeof value === "number"
+      ? !Number.isFinite(value)
+      : !isJsonData(value) || isBinary(value);
+    if (!isLost && result !== undefined) return value;
+    const what = `${isBinary(value) ? "bytes" : value}${name && ` for ${name}`}`;
+    throw notJson(
+      `the update of ${printedKey(key)} returned ${what}, so nothing was stored`,
+      "Return the new value as JSON data.",
+    );
+  });
+}
+
+function unfinished(key: Uint8Array, { timedOut, text }: Deadline, cause: unknown): KevaError {
+  const effect = cause instanceof KevaError ? cause.effect : "none";
+  return new KevaError({
+    code: timedOut ? "timeout" : "aborted",
+    effect,
+    message: `the update of ${printedKey(key)} ${
+      timedOut ? `did not finish within ${text}` : "was aborted"
+    }`,
+    next: effect === "none" ? "Nothing was stored; try again." : MAY_HAVE_HAPPENED,
+    cause,
+  });
+}

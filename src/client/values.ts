@@ -1,0 +1,129 @@
+/** Converts between stored bytes and the values of a program. */
+
+import { fromUtf8, parseTypedValue, printedKey } from "../base/mod.ts";
+import { invalidArgument, KevaError } from "./error.ts";
+import { bytesOf, isBinary, typeNameOf } from "./key_target.ts";
+import type { Bytes, KeyReader, ValueReader } from "./types.ts";
+
+export const JSON_TYPE = "application/json";
+const BYTES_TYPE = "application/octet-stream";
+const TEXT_TYPE = "text/plain; charset=utf-8";
+
+type Stored = {
+  readonly key?: Uint8Array;
+  readonly value?: Uint8Array;
+  readonly contentType?: string;
+};
+
+/** They are not enumerable, so that items can still be compared, copied and printed as plain data. */
+const READERS: PropertyDescriptorMap = {
+  keyText: {
+    value(this: Stored) {
+      return keyTextOf(this.key as Uint8Array);
+    },
+  },
+  text: {
+    value(this: Stored) {
+      return textOf(this);
+    },
+  },
+  json: {
+    value(this: Stored) {
+      return jsonOf(this);
+    },
+  },
+};
+
+export function readable<const T extends Stored>(item: T): T & KeyReader & ValueReader {
+  return Object.defineProperties(item, READERS) as T & KeyReader & ValueReader;
+}
+
+function keyTextOf(key: Uint8Array): string {
+  const text = fromUtf8(key);
+  if (text.ok) return text.value;
+  throw invalidValue(`the key ${printedKey(key)} is not text`, "Use its bytes in key.");
+}
+
+function textOf(item: Stored): string {
+  if (item.value === undefined) {
+    throw invalidArgument(`${valueName(item)} was not read`, "List it with values: true.");
+  }
+  const text = fromUtf8(item.value);
+  if (text.ok) return text.value;
+  throw invalidValue(`${valueName(item)} is not text`, "Use its bytes in value.");
+}
+
+/** Reads JSON whatever its content type is, and what an import has stored in YAML or TOML. */
+export function jsonOf(item: Stored): unknown {
+  const text = textOf(item).replace(/^\ufeff/, "");
+  try {
+    const value = parseTypedValue(text, item.contentType ?? "");
+    return value === text ? JSON.parse(text) : value;
+  } catch (cause) {
+    throw notJson(`${valueName(item)} is not JSON`, "Read it with text().", cause);
+  }
+}
+
+/** What the content type says: parsed JSON, text, or else bytes. */
+export function settingOf(item: Required<Stored>): unknown {
+  const text = fromUtf8(item.value);
+  try {
+    return text.ok ? parseTypedValue(text.value, item.contentType) : item.value;
+  } catch (cause) {
+    throw notJson(
+      `${valueName(item)} has the type ${item.contentType}, but is not JSON`,
+      "Correct it.",
+      cause,
+    );
+  }
+}
+
+export function jsonText(value: unknown): string {
+  const text = isJsonData(value) ? JSON.stringify(value) as string | undefined : undefined;
+  if (text !== undefined) return text;
+  throw notJson("this value cannot be converted to JSON", "Store null, or delete the key.");
+}
+
+/** False for values that `JSON.stringify` would silently turn into an empty object. */
+export function isJsonData(value: unknown): boolean {
+  return !["Promise", "Map", "Set"].includes(typeNameOf(value)) || "toJSON" in (value as object);
+}
+
+/** The body and the default content type of a put. From JavaScript, the value may be of any type. */
+export function bodyOf(value: unknown): { body: Uint8Array; contentType: string } {
+  const type = typeNameOf(value);
+  if (typeof value === "string") return { body: bytesOf(value), contentType: TEXT_TYPE };
+  if (isBinary(value)) return { body: bytesOf(value as Bytes), contentType: BYTES_TYPE };
+  const isPlain = type === "Object" &&
+    (typeof (value as object).toString !== "function" || String(value) === "[object Object]");
+  if (isPlain || ["Array", "Number", "Boolean"].includes(type)) {
+    const text = type === "Number" ? String(value) : jsonText(value);
+    return {
+      body: bytesOf(text),
+      contentType: type === "Number" && !Number.isFinite(value) ? TEXT_TYPE : JSON_TYPE,
+    };
+  }
+  if (
+    value === undefined || typeof value === "function" || typeof value === "symbol" ||
+    !isJsonData(value)
+  ) {
+    throw invalidArgument(
+      `a value of the type ${type} cannot be stored`,
+      "Give text, bytes or JSON data.",
+    );
+  }
+  // `fetch` knows what to send for a Blob, a URL or a bigint.
+  return { body: value as Uint8Array, contentType: BYTES_TYPE };
+}
+
+export function invalidValue(message: string, next: string, cause?: unknown): KevaError {
+  return new KevaError({ code: "valueInvalid", effect: "none", message, next, cause });
+}
+
+export function notJson(message: string, next: string, cause?: unknown): KevaError {
+  return new KevaError({ code: "notJson", effect: "none", message, next, cause });
+}
+
+function valueName({ key }: Stored): string {
+  return key ? `the value of ${printedKey(key)}` : "the value under this key";
+}

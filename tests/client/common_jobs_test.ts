@@ -1,0 +1,164 @@
+/** `update`, `withLock`, `register` and `connect`, and the arguments that JavaScript can pass. */
+
+import assert from "node:assert/strict";
+import { connect, type Fetch, type KevaClient, type TestCluster } from "../../src/mod.ts";
+import { withCluster } from "../cli/machines.ts";
+import { until } from "../support/wait.ts";
+import { clientOf } from "./real_client.ts";
+
+const NEVER = new Promise<never>(() => {});
+
+function test(name: string, run: (keva: KevaClient, cluster: TestCluster) => Promise<void>): void {
+  Deno.test(name, () =>
+    withCluster(async (cluster) => {
+      await using keva = clientOf(cluster);
+      await run(keva, cluster);
+    }));
+}
+
+test("100 updaters count exactly, also if answers are lost", async (keva, cluster) => {
+  let puts = 0;
+  const lossy = () =>
+    clientOf(cluster, async ({ method }, send) => {
+      const answer = await send();
+      if (method === "PUT" && ++puts % 7 === 0) throw new TypeError("connection reset");
+      return answer;
+    });
+  const counts = await Promise.all(
+    Array.from({ length: 100 }, () => lossy().update("n", (n = 0) => n + 1)),
+  );
+  assert.equal(new Set(counts).size, 100);
+  await Promise.all(counts.map(() => keva.update<number>("n", (n = 0) => n + 1)));
+  assert.equal((await keva.get("n"))?.json(), 200);
+});
+
+test("an update keeps type and lifetime, and stores nothing doubtful", async (keva) => {
+  await keva.put("n", "5", { ttlMs: 600_000 });
+  const before = await keva.get("n");
+  assert.equal(await keva.update("n", (n) => n + 1), 6);
+  for (const wrong of [undefined, NaN, { a: new Set() }]) {
+    await assert.rejects(keva.update("n", () => wrong), { code: "notJson" });
+  }
+  await assert.rejects(keva.update("n", () => Promise.reject(new RangeError())), RangeError);
+  const after = await keva.get("n");
+  assert.deepEqual([after?.text(), after?.contentType, after?.expiresMs], [
+    "6",
+    before?.contentType,
+    before?.expiresMs,
+  ]);
+  await keva.put("word", "a");
+  await keva.update("word", (word) => word + "b");
+  assert.equal((await keva.get("word"))?.text(), "ab");
+  await keva.put("id", '{"id":9007199254740993}');
+  await assert.rejects(keva.update("id", (same) => same), /would round/);
+});
+
+test("an update whose callback hangs stops no other", async (keva) => {
+  const ending = new AbortController();
+  const hanging = keva.update("n", () => NEVER, { signal: ending.signal });
+  assert.equal(await keva.update("n", () => 1), 1);
+  ending.abort();
+  await assert.rejects(hanging, { code: "aborted", effect: "none" });
+  await assert.rejects(keva.update("n", () => NEVER, { timeoutMs: 50 }), {
+    code: "timeout",
+    effect: "none",
+  });
+});
+
+test("withLock releases after the work, and fails if the lock is lost", async (keva) => {
+  await assert.rejects(keva.withLock("job", () => Promise.reject(new RangeError())), RangeError);
+  const outer = new AbortController();
+  const isHeld = await keva.withLock("job", async ({ token, signal }) => {
+    outer.abort();
+    return signal.aborted && (await keva.holder("job"))?.fencingToken === token;
+  }, { waitMs: 0, signal: outer.signal });
+  assert.deepEqual([isHeld, await keva.holder("job")], [true, null]);
+  const lost = keva.withLock("job", ({ lock }) => keva.delete(lock.key).then(() => NEVER), {
+    ttlMs: 2_000,
+  });
+  await assert.rejects(lost, { code: "leaseLost", effect: "unknown" });
+});
+
+test("a registration comes back, spares other data, and ends with its client", async (keva) => {
+  await keva.put("web/data", "mine");
+  await assert.rejects(keva.register("web/data", "url"), { code: "keyTaken" });
+  await keva.register("web/a", { port: 80 }, { ttlMs: 4_000 });
+  await keva.revokeLease((await keva.get("web/a"))!.lease!);
+  await until("it is back", async () => (await keva.get("web/a"))?.text() === '{"port":80}');
+  await keva.close();
+  assert.deepEqual([await keva.get("web/a"), await keva.leases()], [null, []]);
+});
+
+test("lists and the watch of one key give text and JSON", async (keva) => {
+  const { revision: from } = await keva.put("ab", "[1]");
+  await keva.put("a", "[2]");
+  await keva.put("b", Uint8Array.of(0xff));
+  assert.deepEqual(await Array.fromAsync(keva.list("a"), (one) => one.keyText() + one.text()), [
+    "a[2]",
+    "ab[1]",
+  ]);
+  const events = keva.watch({ key: "a", from });
+  const { value: event } = await events.next();
+  await events.return();
+  assert.deepEqual(event?.kind === "put" && event.json(), [2]);
+  await assert.rejects(async () => (await keva.get("b"))?.text(), /is not text/);
+});
+
+test("wrong arguments do what was meant, or throw", async (typed) => {
+  // deno-lint-ignore no-explicit-any
+  const keva: any = typed;
+  for (const value of [{ pool: 20 }, [1], 5, false]) {
+    await keva.put("a", value, { ttl: 600 });
+    assert.deepEqual((await keva.get("a")).json(), value);
+  }
+  await keva.txn({ then: [{ op: "put", key: "b", value: "", ttlMs: 600_000 }] });
+  for (const key of "ab") {
+    assert.equal(Math.round(((await keva.get(key)).expiresMs - Date.now()) / 300_000), 2);
+  }
+  assert.equal((await Array.fromAsync(keva.history("b"))).length, 1);
+  const wrong = [
+    ["put", "a"],
+    ["put", "a", NEVER],
+    ["get", ["users", "ann"]],
+    ["delete", { prefix: "a" }],
+    ["list", { key: "a" }],
+    ["list", { prefx: "a" }],
+    ["list", ["a"]],
+    ["list", { prefix: ["a"] }],
+    ["revert", { keys: "a", since: 1 }],
+    ["live"],
+    ["live", "a/", { schema: {} }],
+    ["update", "a", 1],
+    ["lock", "a", () => {}],
+    ["register", "c", "", { ttlMs: 15 }],
+  ];
+  for (const [method, ...given] of wrong) {
+    await assert.rejects(async () => await (await keva[method as string](...given)).next(), {
+      code: "parameterInvalid",
+    }, String(method));
+  }
+});
+
+test("connect takes what its options lack from the variables", async (keva, cluster) => {
+  const { token } = await keva.createToken("ann");
+  const hosts = new Set<string>();
+  const fetch: Fetch = (url, init) => {
+    hosts.add(new URL(String(url)).host);
+    return cluster.node("n1").fetch(url, init);
+  };
+  const variables = {
+    KEVA_ENDPOINTS: "localhost:7, localhost:8,",
+    KEVA_TOKEN: token,
+    KEVA_TOKEN_FILE: "",
+  };
+  for (const entry of Object.entries(variables)) Deno.env.set(...entry);
+  const connecting = [
+    connect({ fetch, discover: false }),
+    assert.rejects(connect({ fetch, discover: false, token: "wrong" }), { status: 401 }),
+  ] as const;
+  for (const name of Object.keys(variables)) Deno.env.delete(name);
+  const [ann] = await Promise.all(connecting);
+  await ann.put("a", "");
+  assert.equal((await Array.fromAsync(ann.history({ key: "a" })))[0]?.author, "ann");
+  assert.ok(hosts.has("localhost:7"));
+});
