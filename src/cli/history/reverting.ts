@@ -225,6 +225,11 @@ async function write(
       if (!isNone) printDoubtfulUndo();
       if (!(error instanceof KevaError) || signal.aborted) throw error;
       if (error.code === "stepFailed" && isNone && isAtomic) return null;
+      if (reverted > 0 && await isSourceGone(shown)) {
+        throw new CommandError(
+          `${error.message}\nthe history no longer has revision ${shown.revision}, so any further keys need --backup`,
+        );
+      }
       throw new CommandError(
         error.code === "conditionFailed"
           ? `${error.message}\n${isNone ? "nothing was changed" : "some keys may be reverted"}; ${
@@ -234,6 +239,14 @@ async function write(
       );
     }
   }, { beforeExit: printDoubtfulUndo });
+}
+
+async function isSourceGone({ client, span, revision }: Shown): Promise<boolean> {
+  if (span.backup !== undefined) return false;
+  return await client.revision({ at: revision }).then(
+    () => false,
+    ({ code }) => code === "revisionCompacted",
+  );
 }
 
 function afterConflictText({ target, span }: Shown): string {

@@ -672,3 +672,18 @@ Deno.test("an empty diff of one key mentions --prefix", () =>
     await client.put("app/a", "new");
     assert.match((await keva("diff app --since 1h")).stderr, /add --prefix/);
   }));
+
+Deno.test("a revert that has lost its source prints no command that needs it", () =>
+  withLimits({ revertKeysMax: 2 }, () =>
+    withKeva(async (keva, client) => {
+      for (const key of "abc") await client.put(`app/${key}`, "old");
+      let parts = 0;
+      const intercept = (url: string) =>
+        (parts += Number(url.includes("in_parts"))) > 1
+          ? problem(410, "revisionCompacted")
+          : undefined;
+      const { stderr } = await keva(`${commandIn(await keva("delete --prefix app/"))} --yes`, {
+        intercept,
+      });
+      assert.match(stderr, /further keys need --backup\n$/);
+    })));
