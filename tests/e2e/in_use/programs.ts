@@ -91,7 +91,7 @@ const KEVA_CLIENT: Program = {
   ...tokenFor("client"),
   needs: [],
   runsOnEtcd: false,
-  jobs: ["write", "watch", "ledger", "lead"],
+  jobs: ["write", "watch", "ledger", "lead", "count", "live", "registered"],
   install: ({ site }) => bundle(site, "keva_client.ts", "client"),
   commands: ["node program.mjs"],
 };

@@ -188,7 +188,9 @@ class Watcher {
     const replica = cluster.node(session.node);
     const service = new Service({ replica, clock, requestTimeoutMs: TIMEOUT_MS });
     const after = this.#stretch?.to;
-    const request = { prefix: utf8(this.#prefix), initial: true, after };
+    // A mark that came too early would be followed by a change from before it.
+    const marksRevisions = this.name !== "w2";
+    const request = { prefix: utf8(this.#prefix), initial: true, after, marksRevisions };
     const opened = await service.watch(nobody, request);
     if (session.over) return;
     if (!opened.ok) {

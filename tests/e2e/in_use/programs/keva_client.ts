@@ -1,7 +1,7 @@
-/** Writes, watches and holds a lock with `KevaClient`. Its large values keep the history full. */
+/** Does each common job with `KevaClient`. Its large values keep the history full. */
 
 import { randomBytes } from "node:crypto";
-import type { KevaError } from "../../../../src/client/mod.ts";
+import type { KevaError, Live, Registration } from "../../../../src/client/mod.ts";
 import { Ledger } from "../../../support/ledger.ts";
 import { pause } from "../../../support/wait.ts";
 import { keva } from "./connection.ts";
@@ -27,11 +27,55 @@ for (const everyMs of [ROUND_MS, QUIET_MS]) {
   });
 }
 
+repeat(ROUND_MS, () =>
+  keva.withLock("client/lock", async ({ lock }) => {
+    for (; lock.isHeld(); await pause(ROUND_MS)) ok("lead");
+    report("lost", lock.signal.reason);
+  }));
+
+// All processes count in one key, each under its own name, so each can tell if its count is exact.
+const [ME, counted] = [crypto.randomUUID(), { least: 0, most: 0 }];
 repeat(ROUND_MS, async () => {
-  const lock = await keva.lock("client/lock");
-  for (; lock.isHeld(); await pause(ROUND_MS)) ok("lead");
-  report("lost", lock.signal.reason);
-  await lock.release();
+  counted.most++;
+  const counts = await keva.update(
+    "client/counts",
+    (all = {}) => ({ ...all, [ME]: (all[ME] ?? 0) + 1 }),
+  ).catch((error: KevaError) => {
+    if (error.effect === "none") counted.most--;
+    throw error;
+  });
+  const count: number = counts[ME];
+  if (count <= counted.least || count > counted.most) {
+    report("wrong", `the count went from ${counted.least} to ${count}`);
+  }
+  counted.least = counted.most = count;
+  ok("count");
+});
+
+const SETTINGS = ["user", "password", "host", "port"];
+const onError = (error: Error) => report("error", error);
+let [config, web]: (Live<Record<string, unknown>> | undefined)[] = [];
+let me: Registration | undefined;
+repeat(2 * ROUND_MS, async () => {
+  config ??= await keva.live("client/config/", {
+    onError,
+    onChange(value) {
+      const values = new Set(SETTINGS.map((name) => value[name]));
+      if (values.size > 1) report("wrong", `half a configuration: ${JSON.stringify(value)}`);
+    },
+  });
+  web ??= await keva.live("client/web/", { onError });
+  me ??= await keva.register(`client/web/${ME}`, INSTANCE, {
+    onError,
+    onRestored: (text) => text.includes("was gone") && report("lost", text),
+  });
+  const value = crypto.randomUUID();
+  const { revision } = await keva.txn({
+    then: SETTINGS.map((name) => ({ op: "put", key: `client/config/${name}`, value })),
+  });
+  while (config.revision < revision) await pause(ROUND_MS);
+  ok("live");
+  if (web.value[ME] === INSTANCE) ok("registered");
 });
 
 const [ledger, prefix] = [new Ledger(), `client/ledger/${crypto.randomUUID()}/`];
