@@ -5,6 +5,7 @@ import { asFolder, usageError } from "../../base/mod.ts";
 import { LastingConnection } from "../connect/lasting.ts";
 import type { Context } from "../context.ts";
 import { QuietExit } from "../error.ts";
+import { separatorOption } from "../formats/variable_name.ts";
 import { parseKey, parsePrefix } from "../io/key_argument.ts";
 import {
   clientCommand,
@@ -50,6 +51,7 @@ export function runCommand(context: Context) {
     )
     .addOption(repeatableOption("--allow <name>", "let a key set this variable, such as PATH"))
     .option("--uppercase", "put all names in upper case, so that app/port becomes PORT")
+    .addOption(separatorOption())
     .option("--register <key=value>", "hold this key on a lease while COMMAND runs", registered)
     .option(
       "--ttl <time>",
@@ -90,6 +92,7 @@ export function runCommand(context: Context) {
           ownKey: own?.key,
           allow,
           uppercase: options.uppercase,
+          separator: options.separator,
         }),
         registration: own &&
           new Registration(context, { client, ...own, ttlMs: options.ttl * 1000 }),

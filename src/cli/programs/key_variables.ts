@@ -46,6 +46,7 @@ export type VariableOptions = {
   /** The unsafe variables that keys may set. */
   readonly allow: readonly string[];
   readonly uppercase?: boolean | undefined;
+  readonly separator?: string | undefined;
 };
 
 export type KeyVariables = {
@@ -57,7 +58,7 @@ export type KeyVariables = {
 /** Later prefixes override earlier ones. Throws {@link CommandError} if the result is ambiguous. */
 export function keyVariables(
   prefixes: readonly PrefixItems[],
-  { allow, uppercase }: VariableOptions,
+  { allow, uppercase, separator }: VariableOptions,
 ): KeyVariables {
   const variables = new Map<string, string>();
   const warnings: string[] = [];
@@ -65,7 +66,7 @@ export function keyVariables(
   for (const { prefix, items } of prefixes) {
     const keys = new Map<string, Uint8Array>();
     for (const { key, value } of items) {
-      const given = variableName(new TextDecoder().decode(key.subarray(prefix.length)));
+      const given = variableName(new TextDecoder().decode(key.subarray(prefix.length)), separator);
       const name = uppercase ? given.toUpperCase() : given;
       const [text, other] = [fromUtf8(value), keys.get(name)];
       const leaveOut = (reason: string) =>
