@@ -32,8 +32,10 @@ export type GuardedProgram = {
   setDeadline(afterMs: number): void;
   /** Sends a signal. Returns the ids of other users' processes, which refuse it. */
   signal(name: SignalName | "SIGKILL"): Promise<readonly number[]>;
-  /** Sends a signal to the program's own process only. */
-  signalMain(name: SignalName): void;
+  /** Passes on a signal that this process has got, unless the program has got it too. */
+  passOn(name: SignalName): void;
+  /** The signal that has ended the program, if any. */
+  readonly endedBy?: string | undefined;
   /**
    * Sends SIGTERM, then SIGKILL after `graceMs` or at the deadline. Resolves when nothing runs but
    * processes that refuse signals.
@@ -47,10 +49,11 @@ export type PrepareProgram = (
     readonly command: readonly string[];
     readonly graceMs: number;
     /**
-     * The program stays in the session of this process, and so can use its terminal. Only Linux then
-     * finds its processes whose parent has ended.
+     * The program stops its own children: they get SIGTERM only after its end. With `sharesTerminal`,
+     * it stays in the session of this process if that has a terminal. Only Linux then finds its
+     * processes whose parent has ended.
      */
-    readonly sharesTerminal?: boolean;
+    readonly asIfAlone?: { readonly sharesTerminal: boolean };
   },
 ) => Promise<Result<GuardedProgram, string>>;
 

@@ -67,6 +67,8 @@ export type Context = HostContext & {
   lowerPriority(): void;
   /** Whether the user wants SIGHUP to be ignored, as under `nohup`. */
   readonly ignoresHangUp: boolean;
+  /** Ends this process by a signal, or returns if an exit code has to do. */
+  readonly endBySignal?: (name: string) => void;
   /** Starts `keva` as a child process. `line` is called for each line of its output. */
   spawn(
     options: { readonly args: readonly string[]; readonly line: (text: string) => void },

@@ -18,7 +18,8 @@ const OWN_ADVICE = new Map([
 
 /** Ends the command without a message, as with the exit code of a program that it has run. */
 export class QuietExit extends Error {
-  constructor(readonly exitCode: number) {
+  /** With `signal`, the process ends by that if it can. */
+  constructor(readonly exitCode: number, readonly signal?: string) {
     super(`exit code ${exitCode}`);
   }
 }

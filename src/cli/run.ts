@@ -212,7 +212,10 @@ export async function run(given: Context): Promise<number> {
     return 0;
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : EXIT_USAGE;
-    if (error instanceof QuietExit) return error.exitCode;
+    if (error instanceof QuietExit) {
+      if (error.signal) context.endBySignal?.(error.signal);
+      return error.exitCode;
+    }
     const { text, exitCode } = describeError(error, isTraceEnabled(context));
     context.stderr.write(`keva: ${withoutPrivateKeys(text).replaceAll("\n", "\nkeva: ")}\n`);
     return exitCode;

@@ -2,45 +2,11 @@
 
 import assert from "node:assert/strict";
 import { limits } from "../../src/base/mod.ts";
-import { KevaClient } from "../../src/mod.ts";
 import { program } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
-import { BINARY, type Cluster, clusterTest } from "./support/cluster.ts";
+import { clusterTest } from "./support/cluster.ts";
 import { textOf } from "./support/kv.ts";
-import { RunningProcess } from "./support/process.ts";
-
-const WAIT = "until [ -e over ]; do sleep 0.05; done";
-
-function setting({ nodes, directory }: Cluster) {
-  const endpoints = nodes.map(({ endpoint }) => endpoint);
-  const processes: RunningProcess[] = [];
-  return {
-    /** Runs keva under another program, which gets `prepare(COMMAND LINE)` as its arguments. */
-    under(name: string, prepare: (words: string[]) => string[]): RunningProcess {
-      const args = prepare([BINARY, "run", "-e", endpoints.join(), "--timeout", "120", "a/"]);
-      processes.push(new RunningProcess(name, { args, cwd: directory, env: {} }));
-      return processes.at(-1)!;
-    },
-    client: new KevaClient({ endpoints, discover: false, timeoutMs: 120_000 }),
-    keva(args: readonly string[], variables: Record<string, string> = {}): RunningProcess {
-      const process = new RunningProcess(BINARY, {
-        args: ["--endpoints", endpoints.join(), "--timeout", "120", ...args],
-        cwd: directory,
-        env: { XDG_STATE_HOME: directory, ...variables },
-      });
-      processes.push(process);
-      return process;
-    },
-    async [Symbol.asyncDispose]() {
-      Deno.writeTextFileSync(`${directory}/over`, "");
-      await Promise.all(processes.map((process) => process.kill()));
-    },
-  };
-}
-
-function starts({ lines }: RunningProcess): string[] {
-  return lines.filter((line) => line.startsWith("start"));
-}
+import { setting, starts, WAIT } from "./support/run.ts";
 
 clusterTest("keva run passes on variables and the exit code", { nodes: 1 }, async ({ cluster }) => {
   await cluster.start();
@@ -238,3 +204,27 @@ clusterTest("keva run lets a program use the terminal, and also restarts its orp
   await until("the restart", () => process.text.includes("start 2"));
   assert.match(process.text, /child stops[^]*start 2/);
 });
+
+clusterTest(
+  "keva watch --batch runs its command once for a batch",
+  { nodes: 1 },
+  async ({ cluster }) => {
+    await cluster.start();
+    await using t = setting(cluster);
+    const putAll = async () =>
+      (await t.client.txn({ then: ["a/A", "a/B"].map((key) => ({ op: "put", key, value: "" })) }))
+        .revision;
+    await putAll();
+    const script =
+      "[ ! -e fail ]; c=$?; echo start $KEVA_WATCH_EVENT $KEVA_WATCH_REVISION; exit $c";
+    const process = t.keva(["watch", "a/", "--initial", "--batch", "--", "sh", "-c", script]);
+    await process.line(/start batch/);
+    const second = await putAll();
+    await process.line(new RegExp(`start batch ${second}`));
+    Deno.writeTextFileSync(`${cluster.directory}/fail`, "");
+    const third = await putAll();
+    assert.equal((await process.end()).code, 1);
+    assert.deepEqual(starts(process).slice(1), [`start batch ${second}`, `start batch ${third}`]);
+    assert.match(process.text, new RegExp(`--after ${second}`));
+  },
+);

@@ -22,7 +22,7 @@ import {
 const MAIN = fileURLToPath(new URL("../../dist/npm/cli/main.js", import.meta.url));
 
 /** Without a listener for SIGUSR1, Node would open its debugger to all users of the machine. */
-const SIGNALS = ["SIGTERM", "SIGHUP", "SIGINT", "SIGUSR1"];
+const SIGNALS = ["SIGTERM", "SIGHUP", "SIGINT", "SIGQUIT", "SIGUSR1", "SIGUSR2", "SIGWINCH"];
 
 const NPX_POLL_MS = 500;
 

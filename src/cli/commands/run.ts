@@ -1,7 +1,7 @@
 /** `keva run`: runs a program with keys as its environment variables. */
 
 import { InvalidArgumentError } from "@commander-js/extra-typings";
-import { asFolder, usageError } from "../../base/mod.ts";
+import { asFolder, bytesEqual, usageError } from "../../base/mod.ts";
 import { LastingConnection } from "../connect/lasting.ts";
 import type { Context } from "../context.ts";
 import { QuietExit } from "../error.ts";
@@ -10,30 +10,40 @@ import { parseKey, parsePrefix } from "../io/key_argument.ts";
 import {
   clientCommand,
   parseSeconds,
+  parseSecondsOrZero,
   repeatableOption,
   timeoutOption,
   waitOption,
 } from "../io/options.ts";
 import { cannotRunError } from "../programs/cannot_run.ts";
 import { KeyEnvironment } from "../programs/key_environment.ts";
+import { readiness } from "../programs/readiness.ts";
 import { Registration } from "../programs/registration.ts";
+import { RestartGroup } from "../programs/restart_group.ts";
+import { restartAtOnce, RestartsInTurn } from "../programs/restarts.ts";
 import { Supervisor } from "../programs/supervisor.ts";
 
 const TTL_SECONDS = 15;
 const GRACE_SECONDS = 10;
+const READY_SECONDS = 60;
+const SETTLE_SECONDS = 5;
 
 const EPILOGUE = `
 Under app/, the key app/PORT becomes PORT, and app/db/url becomes DB_URL. Keys override the
 variables that are set already, and later prefixes override earlier ones. Variables that change what
 a program runs or trusts, such as PATH, LD_PRELOAD and NODE_OPTIONS, are left out with a warning.
 
-Signals are passed on to COMMAND, unless it gets them from the terminal, and its exit code is that of
-keva. Once it has started, it keeps running while the cluster cannot be reached. It is stopped if
+Signals are passed on to COMMAND, unless it has got them too, and keva ends in the way that COMMAND
+does. Once it has started, it keeps running while the cluster cannot be reached. It is stopped if
 keva is killed, or if the cluster refuses the credentials that --restart or --register needs.
+
+With --one-at-a-time, instances restart in turn. If one fails, the others keep their variables until
+it works again. The token must be allowed to read, watch and write under NAME/.
 
 Examples:
   keva run shop/ -- ./server
   keva run defaults/ shop/ --restart -- ./server
+  keva run shop/ --one-at-a-time restarts/shop --ready 'curl -sf localhost:$PORT' -- ./server
   keva run --register services/shop/host1=10.0.0.5:8080 -- ./server`;
 
 export function runCommand(context: Context) {
@@ -43,6 +53,20 @@ export function runCommand(context: Context) {
     .usage("[options] [prefix...] -- command...")
     .argument("[prefix...]", "a slash is added to a prefix that ends in a letter or digit")
     .option("--restart", "restart COMMAND once for each batch of changes to its variables")
+    .option("--one-at-a-time <name>", "like --restart, but in turn with the instances of this name")
+    .option("--ready <line>", "a shell command that succeeds once COMMAND is ready")
+    .option(
+      "--ready-within <time>",
+      "COMMAND has failed if --ready takes longer",
+      parseSeconds,
+      READY_SECONDS,
+    )
+    .option(
+      "--settle <time>",
+      "COMMAND must then run this long before the next instance restarts",
+      parseSecondsOrZero,
+      SETTLE_SECONDS,
+    )
     .option(
       "--grace <time>",
       "the time between SIGTERM and SIGKILL at a restart",
@@ -55,19 +79,19 @@ export function runCommand(context: Context) {
     .option("--register <key=value>", "hold this key on a lease while COMMAND runs", registered)
     .option(
       "--ttl <time>",
-      "the registered key stays this long after its machine has failed",
+      "the registered key and the turn stay this long after their machine has failed",
       ttlFrom,
       TTL_SECONDS,
     )
     .addOption(waitOption())
     .addOption(timeoutOption())
     .addHelpText("after", EPILOGUE)
-    .action(async (words, options) => {
+    .action(async (words, options, parsed) => {
       const dashes = context.args.indexOf("--");
       const command = dashes === -1 ? [] : context.args.slice(dashes + 1);
       const prefixes = words.slice(0, words.length - command.length)
         .map((text) => asFolder(parsePrefix(text, {})));
-      const { register, restart = false } = options;
+      const { register, oneAtATime, restart = oneAtATime !== undefined } = options;
       if (!command[0]) {
         throw usageError(
           'write -- before the command, as in "keva run app/ -- ./server"; "keva serve" runs a node',
@@ -76,6 +100,17 @@ export function runCommand(context: Context) {
       if (prefixes.length === 0 && (restart || !register)) {
         throw usageError("name the prefix of the program's keys before --");
       }
+      const isGiven = (name: string) => parsed.getOptionValueSource(name) === "cli";
+      if (oneAtATime === undefined && ["ready", "readyWithin", "settle"].some(isGiven)) {
+        throw usageError("--ready, --ready-within and --settle need --one-at-a-time");
+      }
+      if (options.ready === "" || (isGiven("readyWithin") && !options.ready)) {
+        throw usageError("give --ready a command that succeeds once the program is ready");
+      }
+      if (oneAtATime === "" || oneAtATime?.startsWith("--")) {
+        throw usageError("give --one-at-a-time a name, such as restarts/shop");
+      }
+      const folder = oneAtATime && asFolder(parsePrefix(oneAtATime, {}));
       const own = register && { key: parseKey(register.key, {}), value: register.value };
       if (!context.findProgram(command)) {
         throw cannotRunError(command, { isMissing: true, reason: "" });
@@ -83,23 +118,33 @@ export function runCommand(context: Context) {
       const connection = await LastingConnection.open(context, { ...options, trustsValues: true });
       const { client } = connection;
       const allow = options.allow.flatMap((names) => names.split(","));
-      const exitCode = await new Supervisor(context, {
-        command,
-        connection,
-        environment: new KeyEnvironment(context, {
-          client,
-          prefixes,
-          ownKey: own?.key,
-          allow,
-          uppercase: options.uppercase,
-          separator: options.separator,
-        }),
-        registration: own &&
-          new Registration(context, { client, ...own, ttlMs: options.ttl * 1000 }),
-        restarts: restart,
-        graceMs: options.grace * 1000,
-      }).run();
-      if (exitCode !== 0) throw new QuietExit(exitCode);
+      const [ttlMs, graceMs] = [options.ttl * 1000, options.grace * 1000];
+      const group = folder ? new RestartGroup(context, { client, folder, ttlMs }) : undefined;
+      const isOwn = (key: Uint8Array) =>
+        Boolean(own && bytesEqual(key, own.key) || group?.owns(key));
+      const environment = new KeyEnvironment(context, {
+        ...options,
+        client,
+        prefixes,
+        isOwn,
+        allow,
+      });
+      const registration = own && new Registration(context, { client, ...own, ttlMs });
+      const check = readiness(context, options);
+      const supervisor = new Supervisor(context, { command, registration, graceMs });
+      const ending = await supervisor.run(async (signal) => {
+        const first = await connection.whenAvailable(signal, async () => {
+          const reading = await environment.read(signal);
+          await (group ? group.checkAccess(signal) : registration?.begin(signal));
+          return reading;
+        });
+        const parts = { supervisor, environment, registration, check, first, signal };
+        if (group) return await new RestartsInTurn(context, { ...parts, group }).run();
+        if (restart) return await restartAtOnce(context, parts);
+        if (!registration) await connection.close();
+        await supervisor.start(first.variables);
+      });
+      if (ending.exitCode !== 0) throw new QuietExit(ending.exitCode, ending.signal);
     });
 }
 

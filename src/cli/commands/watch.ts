@@ -15,6 +15,7 @@ import {
   timeoutOption,
   waitOption,
 } from "../io/options.ts";
+import { batchesOf } from "../programs/batches.ts";
 import { SIGKILL_GRACE_SECONDS, WatchProgramRunner } from "../programs/event_program.ts";
 
 const EPILOGUE = `
@@ -31,6 +32,9 @@ and without a shell. The value is its standard input; with --json, the line of J
   KEVA_WATCH_REVISION    the revision
   KEVA_WATCH_ID          the id for --after
 
+With --batch, COMMAND runs once when changes pause for half a second, at the latest after 10 seconds.
+Its event is "batch", with the revision and id of the last change, and without a key or value.
+
 If COMMAND fails, the watch ends with its exit code. If it is too slow for too long, it gets a
 reset. Ctrl-C and SIGTERM send it SIGTERM, and SIGKILL after ${SIGKILL_GRACE_SECONDS} seconds.
 
@@ -38,7 +42,7 @@ Examples:
   keva watch
   keva watch users/ --initial
   keva watch --json --from 4711 | jq .key
-  keva watch config/ -- systemctl reload app
+  keva watch config/ --batch -- systemctl reload app
   keva watch "" --keep-going -- sh -c 'echo "$KEVA_WATCH_KEY has $(wc -c) bytes"'`;
 
 export function watchCommand(context: Context) {
@@ -65,6 +69,7 @@ export function watchCommand(context: Context) {
       "print a line of JSON for each event, with keys and values in base64 and, if they are text, " +
         "also as keyText and valueText",
     )
+    .option("--batch", "run COMMAND once for each batch of changes")
     .option("--keep-going", "if COMMAND fails, warn and continue with the next change")
     .addOption(keyBase64Option("PREFIX"))
     .addOption(keyHexOption("PREFIX"))
@@ -74,6 +79,7 @@ export function watchCommand(context: Context) {
     .action(async (text, options, { args }) => {
       const command = commandIn(context, args);
       if (options.keepGoing && !command) throw usageError("--keep-going needs a command after --");
+      if (options.batch && !command) throw usageError("--batch needs a command after --");
       const program = command && new WatchProgramRunner(context, { ...options, command });
       const { initial = false, from, after } = options;
       const bytesMax = context.stdout.isTerminal ? undefined : Infinity;
@@ -82,15 +88,24 @@ export function watchCommand(context: Context) {
         : (event: WatchEvent) => textLine(event, bytesMax);
       await runUntilSignal(context, async (signal) => {
         const connection = await LastingConnection.open(context, options);
-        const events = connection.follow(signal, (following) =>
-          connection.client.watch({
-            prefix: parsePrefix(text, options),
-            initial,
-            ...from !== undefined && { from },
-            ...after !== undefined && { after },
-            ...following,
-          }));
-        for await (const event of events) {
+        const watch = (signal: AbortSignal) =>
+          connection.follow(signal, (following) =>
+            connection.client.watch({
+              prefix: parsePrefix(text, options),
+              initial,
+              ...from !== undefined && { from },
+              ...after !== undefined && { after },
+              ...options.batch && { transactions: true },
+              ...following,
+            }));
+        if (program && options.batch) {
+          const { clock } = context.ports;
+          for await (const batch of batchesOf((signal) => [watch(signal)], { clock, signal })) {
+            await program.handleBatch(batch, signal);
+          }
+          return;
+        }
+        for await (const event of watch(signal)) {
           if (program === undefined) context.stdout.write(write(event));
           else if (signal.aborted) break; // events that have arrived already still follow
           else await program.handle(event, signal);

@@ -1,4 +1,4 @@
-/** Runs a program for each event of `keva watch`, one after another. */
+/** Runs a program for each event or batch of `keva watch`, one after another. */
 
 import { CommandError, fromUtf8, printedKey, type RunProgram, utf8 } from "../../base/mod.ts";
 import type { WatchEvent } from "../../client/mod.ts";
@@ -6,6 +6,7 @@ import type { Context } from "../context.ts";
 import { keyValueJsonLine } from "../io/json_line.ts";
 import { looksLikeQuotedKey } from "../io/key_argument.ts";
 import { printNotice, warn } from "../io/messages.ts";
+import type { Batch } from "./batches.ts";
 import { cannotRunError } from "./cannot_run.ts";
 
 /** The time from SIGTERM to SIGKILL: less than the 10 s after which Docker kills a container. */
@@ -16,6 +17,13 @@ export type WatchProgramRunnerOptions = {
   /** The program's standard input is the event as JSON instead of the value. */
   readonly json?: true | undefined;
   readonly keepGoing?: true | undefined;
+};
+
+/** What the program is told. */
+type Occasion = WatchEvent | {
+  readonly kind: "batch";
+  readonly revision: number;
+  readonly id: string | undefined;
 };
 
 export class WatchProgramRunner {
@@ -42,11 +50,19 @@ export class WatchProgramRunner {
         `changes up to revision ${event.revision} are missing; the nodes no longer have them`,
       );
     }
-    if (event.kind !== "progress") await this.#runFor(event, signal);
+    if (event.kind !== "progress") await this.#runFor(event, { first: event, signal });
     this.#previous = event.id;
   }
 
-  async #runFor(event: WatchEvent, signal: AbortSignal): Promise<void> {
+  async handleBatch({ first, last: { revision, id } }: Batch, signal: AbortSignal): Promise<void> {
+    await this.#runFor({ kind: "batch", revision, id }, { first, signal });
+    this.#previous = id;
+  }
+
+  async #runFor(
+    event: Occasion,
+    { first, signal }: { readonly first: WatchEvent; readonly signal: AbortSignal },
+  ): Promise<void> {
     const { command, json, keepGoing } = this.#options;
     const value = event.kind === "put" ? event.value : new Uint8Array(0);
     const ended = await this.#run({
@@ -57,15 +73,15 @@ export class WatchProgramRunner {
     });
     if (!ended.ok) {
       const { message, exitCode } = cannotRunError(command, ended.error);
-      throw new CommandError(`${message}${this.#howToRepeat(event)}`, exitCode);
+      throw new CommandError(`${message}${this.#howToRepeat(first)}`, exitCode);
     }
     if (ended.value === 0) return;
     const what = "key" in event ? `${event.kind} ${printedKey(event.key)}` : event.kind;
     const how = signal.aborted ? "was stopped" : `ended with ${ended.value}`;
     const failure = `the command ${how} for "${what}" of revision ${event.revision}`;
-    if (signal.aborted) printNotice(this.#context, `${failure}${this.#howToRepeat(event)}`);
+    if (signal.aborted) printNotice(this.#context, `${failure}${this.#howToRepeat(first)}`);
     else if (keepGoing) warn(this.#context, failure);
-    else throw new CommandError(`${failure}${this.#howToRepeat(event)}`, ended.value);
+    else throw new CommandError(`${failure}${this.#howToRepeat(first)}`, ended.value);
   }
 
   /** A hint on how to resume the watch at `event`. Empty for initial items, which have no ids. */
@@ -78,7 +94,7 @@ export class WatchProgramRunner {
 }
 
 /** The variables for the program. All are always set, so none is inherited from an outer watch. */
-function variablesOf(event: WatchEvent): Record<string, string> {
+function variablesOf(event: Occasion): Record<string, string> {
   const key = "key" in event ? event.key : new Uint8Array(0);
   return {
     KEVA_WATCH_EVENT: event.kind,

@@ -1,33 +1,30 @@
 /** The variables that the keys under some prefixes give, now and after changes. */
 
-import {
-  bytesEqual,
-  bytesText,
-  CommandError,
-  EMPTY,
-  limits,
-  printedKey,
-  sleep,
-  type Timer,
-  unlessAborted,
-} from "../../base/mod.ts";
-import { isLockedOut, type KevaClient, KevaError } from "../../client/mod.ts";
+import { bytesText, CommandError, EMPTY, limits, printedKey } from "../../base/mod.ts";
+import { type KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { warn } from "../io/messages.ts";
-import { keyVariables, type PrefixItems, type VariableOptions } from "./key_variables.ts";
+import { batchesOf } from "./batches.ts";
+import {
+  changedNames,
+  keyVariables,
+  type PrefixItems,
+  type VariableOptions,
+  type Variables,
+} from "./key_variables.ts";
+import { persist } from "./persistence.ts";
 
-export type Variables = ReadonlyMap<string, string>;
-
-/** Changes count as one batch until there was none for this long, but at most for the longer time. */
-const QUIET_MS = 500;
-const BATCH_MS_MAX = 10_000;
-const RETRY_MS = 2_000;
+export type Reading = {
+  readonly variables: Variables;
+  /** The latest revision that is known to give them, and so the last to leave the history. */
+  revision: number;
+};
 
 export type KeyEnvironmentOptions = VariableOptions & {
   readonly client: KevaClient;
   readonly prefixes: readonly Uint8Array[];
-  /** The key that the program itself holds, which is not one of its variables. */
-  readonly ownKey: Uint8Array | undefined;
+  /** Whether `keva run` itself writes this key, which then is no variable. */
+  readonly isOwn: (key: Uint8Array) => boolean;
 };
 
 export class KeyEnvironment {
@@ -37,7 +34,7 @@ export class KeyEnvironment {
   #warnings = new Set<string>();
   /** Whether each prefix had keys when the variables were last read. */
   #hadKeys: readonly boolean[] = [];
-  #failure: string | undefined;
+  #latest: Variables = new Map();
   #revision = 0;
 
   constructor(context: Context, options: KeyEnvironmentOptions) {
@@ -45,10 +42,16 @@ export class KeyEnvironment {
     this.#options = options;
   }
 
+  async read(signal: AbortSignal): Promise<Reading> {
+    this.#revision = await this.#options.client.revision({ signal });
+    const reading = await this.readAt(this.#revision, signal);
+    this.#latest = reading.variables;
+    return reading;
+  }
+
   /** Reads all prefixes at one revision, so that no program gets half of a transaction. */
-  async read(signal: AbortSignal): Promise<Variables> {
-    const { client, prefixes } = this.#options;
-    const revision = this.#revision = await client.revision({ signal });
+  async readAt(revision: number, signal: AbortSignal): Promise<Reading> {
+    const { prefixes } = this.#options;
     const all: PrefixItems[] = [];
     for (const prefix of prefixes) all.push(await this.#itemsUnder(prefix, { revision, signal }));
     // A node hides keys that may not be read, so a lost permission looks like this too.
@@ -66,35 +69,21 @@ export class KeyEnvironment {
     const { variables, warnings } = keyVariables(all, this.#options);
     this.#hadKeys = all.map(({ items }) => items.length > 0);
     this.#warnOnce([...empty, ...warnings]);
-    return variables;
+    return { variables, revision };
   }
 
-  /**
-   * Resolves with the new variables once a batch of changes has made them differ from `current`.
-   * Failures only warn, because a program should outlast an outage of the cluster. It rejects if
-   * the credentials are refused twice in a row, after which no change would ever be seen.
-   */
-  async changedFrom(current: Variables, signal: AbortSignal): Promise<Variables> {
-    for (let hasFailed = false, refusals = 0;;) {
-      try {
-        if (!hasFailed) await this.#untilBatchEnds(signal);
-        const variables = await this.read(signal);
-        const isSame = variables.size === current.size &&
-          variables.entries().every(([name, value]) => current.get(name) === value);
-        [hasFailed, refusals] = [false, 0];
-        if (isSame) continue;
-        this.#failure = undefined;
-        return variables;
-      } catch (error) {
-        signal.throwIfAborted();
-        if (!(error instanceof KevaError || error instanceof CommandError)) throw error;
-        refusals = isLockedOut(error) ? refusals + 1 : 0;
-        if (refusals > 1) throw error;
-        const warning = `the program keeps its variables: ${error.message}`;
-        if (this.#failure !== warning) warn(this.#context, this.#failure = warning);
-        hasFailed = error instanceof KevaError;
-        await unlessAborted(sleep(this.#context.ports.clock, RETRY_MS), signal);
-      }
+  /** Resolves with the new variables once a batch of changes has made them differ from `current`. */
+  async changedFrom(current: Reading, signal: AbortSignal): Promise<Reading> {
+    const differs = () => changedNames(current.variables, this.#latest).length > 0;
+    const meanwhile = "the program keeps its variables";
+    while (true) {
+      const next = await persist(this.#context, { meanwhile, signal }, async (failure) => {
+        const isDue = failure ? failure instanceof KevaError : differs();
+        if (!isDue) await this.#untilBatchEnds(current, signal);
+        return await this.read(signal);
+      });
+      if (differs()) return next;
+      current.revision = next.revision;
     }
   }
 
@@ -102,11 +91,11 @@ export class KeyEnvironment {
     prefix: Uint8Array,
     options: { readonly revision: number; readonly signal: AbortSignal },
   ): Promise<PrefixItems> {
-    const { client, ownKey = EMPTY } = this.#options;
+    const { client, isOwn } = this.#options;
     const items = [];
     let bytes = 0;
     for await (const { key, value = EMPTY } of client.list({ prefix, values: true, ...options })) {
-      if (!bytesEqual(key, ownKey)) items.push({ key, value });
+      if (!isOwn(key)) items.push({ key, value });
       bytes += key.length + value.length;
       if (bytes <= limits.configurationBytesMax) continue;
       const most = bytesText(limits.configurationBytesMax);
@@ -116,31 +105,19 @@ export class KeyEnvironment {
   }
 
   /** Waits for a change after the last read, and then for a pause. */
-  async #untilBatchEnds(outer: AbortSignal): Promise<void> {
-    const { client, prefixes } = this.#options;
+  async #untilBatchEnds(current: Reading, signal: AbortSignal): Promise<void> {
+    const { client, prefixes, isOwn: ignores } = this.#options;
     const { clock } = this.#context.ports;
-    const ended = new AbortController();
-    const signal = AbortSignal.any([outer, ended.signal]);
-    const timers: { latest?: Timer; quiet?: Timer } = {};
     const onInterrupted = ({ message }: Error) =>
       warn(this.#context, `changes cannot be seen until a node answers again: ${message}`);
-    const watches = prefixes.map(async (prefix) => {
-      const from = this.#revision + 1;
-      for await (const { kind } of client.watch({ prefix, from, signal, onInterrupted })) {
-        if (kind === "progress" || signal.aborted) continue;
-        timers.latest ??= clock.after(BATCH_MS_MAX, () => ended.abort());
-        timers.quiet?.cancel();
-        timers.quiet = clock.after(QUIET_MS, () => ended.abort());
+    const options = { from: this.#revision + 1, transactions: true, onInterrupted };
+    const watch = (signal: AbortSignal) =>
+      prefixes.map((prefix) => client.watch({ ...options, prefix, signal }));
+    for await (const { first } of batchesOf(watch, { clock, signal, ignores })) {
+      if ("key" in first && current.revision === this.#revision) {
+        current.revision = first.revision - 1;
       }
-    });
-    try {
-      await Promise.all(watches);
-    } catch (error) {
-      if (!signal.aborted) throw error;
-    } finally {
-      ended.abort();
-      for (const timer of Object.values(timers)) timer.cancel();
-      await Promise.allSettled(watches);
+      return;
     }
   }
 

@@ -1,6 +1,6 @@
 /** Turns keys into the environment variables of a program. */
 
-import { bytesText, CommandError, fromUtf8, printedKey, utf8 } from "../../base/mod.ts";
+import { bytesText, CommandError, fromUtf8, listText, printedKey, utf8 } from "../../base/mod.ts";
 import { variableName } from "../formats/variable_name.ts";
 
 /**
@@ -37,6 +37,10 @@ const ENVIRONMENT_BYTES_MAX = 1024 * 1024;
 /** Each variable also takes a pointer, an equals sign and a zero byte. */
 const OVERHEAD_BYTES = 10;
 
+const NAMES_SHOWN_MAX = 5;
+
+export type Variables = ReadonlyMap<string, string>;
+
 export type PrefixItems = {
   readonly prefix: Uint8Array;
   readonly items: readonly { readonly key: Uint8Array; readonly value: Uint8Array }[];
@@ -50,7 +54,7 @@ export type VariableOptions = {
 };
 
 export type KeyVariables = {
-  readonly variables: ReadonlyMap<string, string>;
+  readonly variables: Variables;
   /** Why keys were left out. */
   readonly warnings: readonly string[];
 };
@@ -90,4 +94,15 @@ export function keyVariables(
   if (bytes <= ENVIRONMENT_BYTES_MAX) return { variables, warnings };
   const most = bytesText(ENVIRONMENT_BYTES_MAX);
   throw new CommandError(`the variables would take more than ${most}; name a longer prefix`);
+}
+
+export function changedNames(before: Variables, after: Variables): string[] {
+  return [...new Set([...after.keys(), ...before.keys()])]
+    .filter((name) => before.get(name) !== after.get(name));
+}
+
+/** Messages show only names, because values may be secret. */
+export function namesText(names: readonly string[]): string {
+  const more = names.length - NAMES_SHOWN_MAX;
+  return listText(more > 0 ? [...names.slice(0, NAMES_SHOWN_MAX), `${more} more`] : names);
 }

@@ -4,6 +4,7 @@ import { CommandError } from "../../base/mod.ts";
 import { type KevaClient, KevaError, type Registration as Registered } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { printNotice, warn } from "../io/messages.ts";
+import { persist } from "./persistence.ts";
 
 export type RegistrationOptions = {
   readonly client: KevaClient;
@@ -15,7 +16,9 @@ export type RegistrationOptions = {
 export class Registration {
   readonly #context: Context;
   readonly #options: RegistrationOptions;
+  readonly #lockedOut = new AbortController();
   #registered: Registered | undefined;
+  #closing: Promise<void> | undefined;
 
   constructor(context: Context, options: RegistrationOptions) {
     this.#context = context;
@@ -23,12 +26,17 @@ export class Registration {
   }
 
   get lockedOut(): AbortSignal {
-    return (this.#registered as Registered).lockedOut;
+    return this.#lockedOut.signal;
+  }
+
+  get isHeld(): boolean {
+    return this.#registered !== undefined;
   }
 
   async begin(signal: AbortSignal): Promise<void> {
     const { client, key, value, ttlMs } = this.#options;
-    this.#registered = await client.register(key, value, {
+    await this.end();
+    const { lockedOut } = this.#registered = await client.register(key, value, {
       ttlMs,
       signal,
       onError: ({ message }) => warn(this.#context, message),
@@ -37,9 +45,19 @@ export class Registration {
       if (!(error instanceof KevaError && error.code === "keyTaken")) throw error;
       throw new CommandError(`${error.message}; register another key`);
     });
+    lockedOut.addEventListener("abort", () => this.#lockedOut.abort(lockedOut.reason));
+  }
+
+  /** Like `begin`, for a program that runs already and should outlast an outage. */
+  async resume(signal: AbortSignal): Promise<void> {
+    const meanwhile = "the program is not registered";
+    await persist(this.#context, { meanwhile, signal }, () => this.begin(signal))
+      .catch((error) => this.#lockedOut.abort(error));
   }
 
   async end(): Promise<void> {
-    await this.#registered?.close();
+    this.#closing = this.#registered?.close() ?? this.#closing;
+    this.#registered = undefined;
+    await this.#closing;
   }
 }

@@ -1,91 +1,116 @@
-/** Runs the program of `keva run`: passes signals on to it, and restarts it with new variables. */
+/** Starts and stops the program of `keva run`, passes signals on to it, and ends when it does. */
 
 import {
   type GuardedProgram,
   limits,
-  listText,
   type SignalName,
   SIGNALS,
-  unlessAborted,
+  type Timer,
 } from "../../base/mod.ts";
-import type { LastingConnection } from "../connect/lasting.ts";
 import type { Context } from "../context.ts";
-import { onSignals } from "../io/interruption.ts";
+import { onSignals, untilAnyAborted } from "../io/interruption.ts";
 import { printNotice, warn } from "../io/messages.ts";
 import { cannotRunError } from "./cannot_run.ts";
-import type { KeyEnvironment, Variables } from "./key_environment.ts";
+import type { Variables } from "./key_variables.ts";
 import type { Registration } from "./registration.ts";
 
 /** As in shells, the exit code after a signal is this plus the signal's number. */
 const EXIT_SIGNALLED = 128;
-const NAMES_SHOWN_MAX = 5;
 
-/** These ask a server to reload, and would end its workers. */
-const RELOAD_SIGNALS: readonly SignalName[] = ["SIGHUP", "SIGUSR1", "SIGUSR2"];
 const ENDING_SIGNALS: readonly SignalName[] = ["SIGINT", "SIGQUIT", "SIGHUP"];
 
 export type SupervisorOptions = {
   readonly command: readonly string[];
-  readonly connection: LastingConnection;
-  readonly environment: KeyEnvironment;
   readonly registration: Registration | undefined;
-  readonly restarts: boolean;
   readonly graceMs: number;
+};
+
+type Ending = { readonly exitCode: number; readonly signal?: string | undefined };
+
+/** Resolves with what is wrong with a program that has just started, if anything. */
+type Check = (signal: AbortSignal) => Promise<string | undefined>;
+
+type Run = {
+  readonly program: GuardedProgram;
+  readonly exit: Promise<number>;
+  isStopping?: boolean;
+  /** It has got a signal that may end it, so its end is no failure of its variables. */
+  isInterrupted?: boolean;
 };
 
 export class Supervisor {
   readonly #context: Context;
   readonly #options: SupervisorOptions;
-  /** Aborted once no program may start any more. The reason is the name of the signal. */
+  /** Aborted once no program may start any more. If none runs, the reason is the name of a signal. */
   readonly #ending = new AbortController();
-  #running: GuardedProgram | undefined;
-  #isRestarting = false;
+  #run: Run | undefined;
+  #comeback: Timer | undefined;
 
   constructor(context: Context, options: SupervisorOptions) {
     this.#context = context;
     this.#options = options;
   }
 
-  /** Returns the exit code. */
-  async run(): Promise<number> {
-    const { connection, environment, registration, restarts } = this.#options;
-    const { signal } = this.#ending;
+  /** Lets `direct` start and stop the program, until that ends by itself or by a signal. */
+  async run(direct: (signal: AbortSignal) => Promise<void>): Promise<Ending> {
+    const [{ registration }, ending] = [this.#options, this.#ending.signal];
+    const signal = registration ? AbortSignal.any([ending, registration.lockedOut]) : ending;
     const names = Object.keys(SIGNALS) as SignalName[];
     const stopListening = onSignals(this.#context, names, (name) => this.#signalled(name));
     try {
-      let outcome: Variables | number = await connection.whenAvailable(signal, async () => {
-        const variables = await environment.read(signal);
-        await registration?.begin(signal);
-        return variables;
-      });
-      if (!restarts && registration === undefined) await connection.close();
-      while (typeof outcome !== "number") outcome = await this.#runWith(outcome);
-      return outcome;
+      await direct(signal);
+      await untilAnyAborted(signal);
+      throw signal.reason;
     } catch (error) {
-      if (!signal.aborted) throw error;
-      return EXIT_SIGNALLED + SIGNALS[signal.reason as SignalName];
+      if (ending.aborted) return await this.#untilEnd();
+      const job = signal.aborted ? "is no longer registered" : "would get no more changes";
+      if (this.#run) printNotice(this.#context, `stopping the program, because it ${job}`);
+      throw signal.aborted ? signal.reason : error;
     } finally {
-      await registration?.end();
+      this.#ending.abort();
+      this.#comeback?.cancel();
+      await Promise.all([registration?.end(), this.#run?.program.stop()]);
       stopListening();
     }
   }
 
-  #signalled(name: SignalName): void {
-    if (name === "SIGHUP" && this.#context.ignoresHangUp) return;
-    if (RELOAD_SIGNALS.includes(name)) this.#running?.signalMain(name);
-    else void this.#running?.signal(name);
-    // A running program may handle the other signals and go on, as it does in a shell.
-    const isBetweenRuns = this.#running === undefined || this.#isRestarting;
-    if (name === "SIGTERM" || (isBetweenRuns && ENDING_SIGNALS.includes(name))) {
-      this.#ending.abort(name);
+  /** Starts the program. If it fails `check` or ends during it, returns that, and nothing runs. */
+  async start(variables: Variables, check?: Check): Promise<string | undefined> {
+    const run = await this.#spawn(variables);
+    if (check) {
+      const exited = new AbortController();
+      void run.exit.then((code) => exited.abort(`it ended with ${code}`));
+      const found = await check(AbortSignal.any([exited.signal, this.#ending.signal]));
+      if (exited.signal.aborted && run.isInterrupted) this.#ending.abort();
+      this.#ending.signal.throwIfAborted();
+      const failure: string | undefined = exited.signal.reason ?? found;
+      if (failure) return await this.stop().then(() => failure);
     }
+    void run.exit.then(() => run.isStopping || this.#ending.abort());
+    return undefined;
   }
 
-  /** Returns the program's exit code, or the variables for which it was stopped. */
-  async #runWith(variables: Variables): Promise<Variables | number> {
+  async stop(): Promise<void> {
+    this.#ending.signal.throwIfAborted();
+    const run = this.#run as Run;
+    run.isStopping = true;
+    await run.program.stop();
+    const survivors = await run.program.signal("SIGKILL");
+    if (survivors.length > 0) {
+      warn(this.#context, `cannot stop pid ${survivors.join(", ")} of another user; waiting`);
+    }
+    await run.exit;
+    // A change must not bring back a program that was ending after Ctrl-C.
+    if (this.#comeback) this.#ending.abort();
+    this.#ending.signal.throwIfAborted();
+    this.#run = undefined;
+  }
+
+  async #spawn(variables: Variables): Promise<Run> {
     const { command, graceMs } = this.#options;
-    const sharesTerminal = this.#context.stdin.isTerminal;
-    const prepared = await this.#context.prepareProgram({ command, graceMs, sharesTerminal });
+    // Under `nohup`, only a session of its own keeps the hang-up from the program.
+    const asIfAlone = { sharesTerminal: !this.#context.ignoresHangUp };
+    const prepared = await this.#context.prepareProgram({ command, graceMs, asIfAlone });
     if (!prepared.ok) throw cannotRunError(command, { isMissing: false, reason: prepared.error });
     const program = prepared.value;
     try {
@@ -93,48 +118,42 @@ export class Supervisor {
       program.setDeadline(limits.ttlMsMax);
       const started = program.start(Object.fromEntries(variables));
       if (!started.ok) throw cannotRunError(command, started.error);
-      [this.#running, this.#isRestarting] = [program, false];
-      const outcome = await this.#untilEndOrChange(started.value, variables);
-      if (typeof outcome === "number") return outcome;
-      printNotice(this.#context, `restarting for ${changedNames(variables, outcome)}`);
-      this.#isRestarting = true;
-      await program.stop();
-      const survivors = await program.signal("SIGKILL");
-      if (survivors.length > 0) {
-        warn(this.#context, `cannot stop pid ${survivors.join(", ")} of another user; waiting`);
-      }
-      const exitCode = await started.value;
-      return this.#ending.signal.aborted ? exitCode : outcome;
-    } finally {
-      this.#running = undefined;
-      await program.stop();
-    }
-  }
-
-  async #untilEndOrChange(exit: Promise<number>, current: Variables): Promise<Variables | number> {
-    const { environment, registration, restarts } = this.#options;
-    const exited = new AbortController();
-    void exit.then(() => exited.abort());
-    const ending = AbortSignal.any([exited.signal, this.#ending.signal]);
-    const signal = registration ? AbortSignal.any([ending, registration.lockedOut]) : ending;
-    try {
-      if (!restarts) return await unlessAborted(exit, signal);
-      const variables = await environment.changedFrom(current, signal);
-      signal.throwIfAborted();
-      return variables;
+      return this.#run = { program, exit: started.value };
     } catch (error) {
-      if (ending.aborted) return await exit;
-      const job = signal.aborted ? "is no longer registered" : "would get no more changes";
-      printNotice(this.#context, `stopping the program, because it ${job}`);
-      throw signal.aborted ? signal.reason : error;
+      await program.stop();
+      throw error;
     }
   }
-}
 
-/** Only names are shown, because values may be secret. */
-function changedNames(before: Variables, after: Variables): string {
-  const names = [...new Set([...after.keys(), ...before.keys()])]
-    .filter((name) => before.get(name) !== after.get(name));
-  const more = names.splice(NAMES_SHOWN_MAX).length;
-  return listText(more > 0 ? [...names, `${more} more`] : names);
+  async #untilEnd(): Promise<Ending> {
+    if (this.#run) return { exitCode: await this.#run.exit, signal: this.#run.program.endedBy };
+    const signal: SignalName = this.#ending.signal.reason;
+    return { exitCode: EXIT_SIGNALLED + SIGNALS[signal], signal };
+  }
+
+  #signalled(name: SignalName): void {
+    if (name === "SIGHUP" && this.#context.ignoresHangUp) return;
+    const run = this.#run;
+    if (!(name === "SIGTERM" && run?.isStopping)) run?.program.passOn(name);
+    if (name !== "SIGTERM" && !ENDING_SIGNALS.includes(name)) return;
+    if (name === "SIGTERM" || run === undefined || run.isStopping) {
+      this.#ending.abort(name);
+      return void this.#options.registration?.end();
+    }
+    // A running program may handle the other signals and go on, as it does in a shell.
+    run.isInterrupted = true;
+    if (name === "SIGINT") this.#expectEnd();
+  }
+
+  /** Takes the registration away, and gives it back if the program outlasts the grace period. */
+  #expectEnd(): void {
+    const [{ registration, graceMs }, { signal }] = [this.#options, this.#ending];
+    if (this.#comeback || signal.aborted) return;
+    const wasHeld = registration?.isHeld;
+    void registration?.end();
+    this.#comeback = this.#context.ports.clock.after(graceMs, () => {
+      this.#comeback = undefined;
+      if (wasHeld) void registration?.resume(signal);
+    });
+  }
 }

@@ -12,12 +12,21 @@ import {
   type ProgramFailure,
   type Result,
   type SignalName,
+  SIGNALS,
   utf8,
 } from "../../base/mod.ts";
 import { tryOrUndefined } from "../calls.ts";
+import { listenForSignal } from "../workarounds/signals.ts";
 import { commandToSpawnSelf, envBeforeLauncher } from "./launcher.ts";
 import { eachLine } from "./process.ts";
-import { Descendants, MARK_VARIABLE, newMark, ProcessTree } from "./process_family.ts";
+import {
+  Descendants,
+  hasLeftGroup,
+  MARK_VARIABLE,
+  newMark,
+  ProcessTree,
+} from "./process_family.ts";
+import { SignalWitness } from "./signal_witness.ts";
 
 const GUARD_ARGUMENT = "_guard";
 const POLL_MS = 20;
@@ -27,6 +36,9 @@ const SEARCH_MS = 500;
  * first and the program does not get two.
  */
 const GUARD_DELAY_SHARE = 0.2;
+
+/** A terminal sends these to all processes. The others would end workers that should go on. */
+const TERMINAL_SIGNALS: readonly SignalName[] = ["SIGINT", "SIGQUIT", "SIGWINCH"];
 
 type Variables = Readonly<Record<string, string>>;
 
@@ -43,11 +55,21 @@ type Order = {
 /** Returns a function that prepares programs. They get the environment as it is at this call. */
 export function createDeadlineProgramRunner(): PrepareProgram {
   const env = envBeforeLauncher();
-  return async ({ command, graceMs, sharesTerminal = false }) => {
+  return async ({ command, graceMs, asIfAlone }) => {
     if (Deno.build.os === "windows") return err("Windows has no process groups");
-    const [guard, mark] = [await startGuard(), sharesTerminal ? newMark() : undefined];
-    return guard.ok ? ok(new Program(guard.value, { command, graceMs, mark, env })) : guard;
+    const guard = await startGuard();
+    if (!guard.ok) return guard;
+    const mark = asIfAlone?.sharesTerminal && hasTerminal() ? newMark() : undefined;
+    const witness = asIfAlone && await SignalWitness.start(mark === undefined);
+    const stopsChildren = asIfAlone !== undefined;
+    return ok(new Program(guard.value, { command, graceMs, mark, env, witness, stopsChildren }));
   };
+}
+
+/** A process in a pipeline has a terminal too, although none of its streams may be one. */
+function hasTerminal(): boolean {
+  using terminal = tryOrUndefined(() => Deno.openSync("/dev/tty"));
+  return terminal !== undefined;
 }
 
 async function startGuard(): Promise<Result<Deno.ChildProcess, string>> {
@@ -67,6 +89,8 @@ type ProgramOptions = {
   /** Set if the program has no session of its own, by which its processes could be found. */
   readonly mark: string | undefined;
   readonly env: Variables;
+  readonly witness: SignalWitness | undefined;
+  readonly stopsChildren: boolean;
 };
 
 class Program implements GuardedProgram {
@@ -79,6 +103,10 @@ class Program implements GuardedProgram {
   #searching: ReturnType<typeof setInterval> | undefined;
   #deadline = new Countdown(0);
   #stopped: Promise<void> | undefined;
+  #status: Deno.CommandStatus | undefined;
+  #passing: Promise<void> | undefined;
+  /** Which of its processes have got SIGTERM. */
+  #terminated: "main" | "all" | undefined;
 
   constructor(guard: Deno.ChildProcess, options: ProgramOptions) {
     this.#options = options;
@@ -101,7 +129,7 @@ class Program implements GuardedProgram {
       // A process that overwrites its variables can be found only while its parent runs.
       if (mark) this.#searching = setInterval(() => void processes.signal(0), SEARCH_MS);
       this.#tellGuard(false);
-      return ok(child.status.then(({ code }) => code));
+      return ok(child.status.then((status) => (this.#status = status).code));
     } catch (error) {
       return err(programFailureOf(error));
     }
@@ -117,8 +145,28 @@ class Program implements GuardedProgram {
     return (await this.#processes?.signal(name))?.refusedBy ?? [];
   }
 
-  signalMain(name: SignalName): void {
-    tryOrUndefined(() => this.#child?.kill(name)); // it may have ended
+  get endedBy(): string | undefined {
+    return this.#status?.signal ?? undefined;
+  }
+
+  passOn(name: SignalName): void {
+    this.#passing = this.#passOn(name);
+  }
+
+  async #passOn(name: SignalName): Promise<void> {
+    const { witness, mark } = this.#options;
+    const [isForAll, sharesTerminal] = [TERMINAL_SIGNALS.includes(name), mark !== undefined];
+    const isApart = sharesTerminal && hasLeftGroup(this.#pid as number);
+    const hasGotIt = !isApart && (await witness?.sees(name) ?? (sharesTerminal && isForAll));
+    if (name === "SIGTERM") this.#terminated ??= hasGotIt ? "all" : "main";
+    if (hasGotIt) return;
+    if (isForAll) await this.signal(name);
+    else this.#signalMain(name);
+  }
+
+  /** False if the process has ended, or refuses the signal. */
+  #signalMain(name: SignalName): boolean {
+    return tryOrUndefined(() => (this.#child?.kill(name), true)) ?? false;
   }
 
   stop(): Promise<void> {
@@ -130,11 +178,27 @@ class Program implements GuardedProgram {
     if (this.#processes !== undefined) {
       this.#deadline = new Countdown(Math.min(this.#deadline.leftMs, this.#options.graceMs));
       this.#tellGuard(true);
-      await this.#processes.terminate(() => this.#deadline.leftMs);
+      if (this.#options.stopsChildren) await this.#stopMain();
+      const leftMs = () => this.#deadline.leftMs;
+      if (this.#terminated === "all") await this.#processes.endWithin(leftMs);
+      else await this.#processes.terminate(leftMs);
     }
+    await this.#options.witness?.close();
     // Kill the guard process: if its input just ended, it would signal a possibly reused pid.
     await Promise.try(() => this.#guard.kill("SIGKILL")).catch(() => {});
     await Promise.all([this.#guard.status, this.#orders.abort().catch(() => {})]);
+  }
+
+  async #stopMain(): Promise<void> {
+    // The search finds the latest children while their parent still runs.
+    await this.#processes?.signal(0);
+    // The signal that has ended the program may not have been handled here yet.
+    if (this.endedBy === "SIGTERM" && !this.#passing) this.passOn("SIGTERM");
+    await this.#passing;
+    if (this.#terminated === undefined && !this.#signalMain("SIGTERM")) return;
+    while (this.#status === undefined && this.#deadline.leftMs > 0) {
+      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    }
   }
 
   #tellGuard(isStopping: boolean): void {
@@ -160,9 +224,7 @@ function processesOf(pid: number, { mark }: Pick<Order, "mark">): ProcessTree {
 export async function runGuardProcessIfRequested(): Promise<void> {
   if (Deno.args.length !== 1 || Deno.args[0] !== GUARD_ARGUMENT) return;
   // The guard ignores these signals, which a service manager sends to all processes of a service.
-  for (const name of ["SIGTERM", "SIGINT", "SIGHUP"] as const) {
-    Deno.addSignalListener(name, () => {});
-  }
+  for (const name of Object.keys(SIGNALS) as SignalName[]) listenForSignal(name, () => {});
   let last: (Order & { readonly deadline: Countdown }) | undefined;
   let isAlone = false;
   void eachLine(Deno.stdin.readable, (line) => {

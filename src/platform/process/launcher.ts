@@ -4,7 +4,9 @@
  * process 1 of a container. The script `dist/keva` is no launcher, because it ends with `exec`.
  */
 
+import { type SignalName, SIGNALS } from "../../base/mod.ts";
 import { listenForSignal } from "../workarounds/signals.ts";
+import { reapOrphans } from "./orphans.ts";
 
 /** The environment variable that holds the launcher's process id. */
 const VARIABLE = "KEVA_LAUNCHER";
@@ -31,16 +33,16 @@ const REPEATED_WITHIN_MS = 1_000;
 export async function relaunchAsChildIfPid1(): Promise<void> {
   if (Deno.pid !== 1) return;
   let child: Deno.ChildProcess;
-  const listeners = (["SIGTERM", "SIGINT", "SIGHUP"] as const).map((name) => {
+  const listeners = (Object.keys(SIGNALS) as SignalName[]).map((name) => {
     const passOn = () => void Promise.try(() => child.kill(name)).catch(() => {}); // the child may have ended
-    Deno.addSignalListener(name, passOn);
-    return () => Deno.removeSignalListener(name, passOn);
+    return listenForSignal(name, passOn);
   });
   try {
     child = commandToSpawnSelf(Deno.args, { env: { [VARIABLE]: String(Deno.pid) } }).spawn();
   } catch {
     return listeners.forEach((remove) => remove());
   }
+  reapOrphans(child.pid);
   Deno.exit((await child.status).code);
 }
 

@@ -4,7 +4,7 @@ import { hostname, setPriority } from "node:os";
 import nodeProcess from "node:process";
 import { type Log, type Output, OutputError, type SignalName } from "../../base/mod.ts";
 import { tryOrUndefined } from "../calls.ts";
-import { listenForSignal } from "../workarounds/signals.ts";
+import { endBySignal, listenForSignal } from "../workarounds/signals.ts";
 import { commandToSpawnSelf, Launcher } from "./launcher.ts";
 import { createLog, type LogLevel, type LogSettings, textAsLogLines } from "./log.ts";
 import { NonBlockingLogWriter, sleepSync } from "./log_lines.ts";
@@ -67,6 +67,7 @@ export type ThisProcess = {
   openLog(settings: LogSettings): Log;
   /** Ends the process immediately. Waiting output is written if that is possible without delay. */
   exit(code: number): never;
+  readonly endBySignal: typeof endBySignal;
   /** Ends the process when its output is written, or after one second. */
   end(code: number): Promise<never>;
 };
@@ -135,6 +136,7 @@ export function thisProcess(): ThisProcess {
       for (const output of [stdout, stderr]) output.lines?.flushNow();
       return Deno.exit(code);
     },
+    endBySignal,
     end: async (code) => {
       await Promise.all([stdout, stderr].map(({ lines }) => lines?.flush(FLUSH_TIMEOUT_MS)));
       return Deno.exit(code);

@@ -62,7 +62,11 @@ export class ProcessTree {
   }
 }
 
-const TERMINAL_SIGNALS: readonly unknown[] = ["SIGINT", "SIGQUIT", "SIGWINCH"];
+/** Whether signals to the group of this process miss `pid`. Only Linux tells. */
+export function hasLeftGroup(pid: number): boolean {
+  const { group } = processInProc(String(pid));
+  return group !== 0 && group !== processInProc(String(Deno.pid)).group;
+}
 
 /** The variable by which the processes of a program are found after their parent has ended. */
 export const MARK_VARIABLE = "_KEVA_PROGRAM";
@@ -96,12 +100,8 @@ export class Descendants extends ProcessTree {
       for (const pid of children ?? await pgrep("-P", parent)) this.#known.add(pid);
     }
     for (const { pid, hasEnded } of all ?? []) if (hasEnded) this.#known.delete(pid);
-    // A terminal has sent these signals to its foreground already, and a second Ctrl-C means more.
-    const hasGotIt = (pid: number) =>
-      TERMINAL_SIGNALS.includes(name) &&
-      (all?.some((one) => one.pid === pid && one.group === one.foreground) ?? true);
     const results = [...this.#known]
-      .map((pid) => ({ pid, result: send(pid, hasGotIt(pid) ? 0 : name) }));
+      .map((pid) => ({ pid, result: send(pid, name) }));
     for (const { pid, result } of results) if (result === "gone") this.#known.delete(pid);
     return deliveryOf(results);
   }
@@ -134,7 +134,7 @@ async function membersOf(leader: number): Promise<Member[]> {
     .map((pid) => ({ pid, isInGroup: group.includes(pid), hasEnded: false }));
 }
 
-type Listed = Record<"pid" | "parent" | "group" | "session" | "foreground", number> & {
+type Listed = Record<"pid" | "parent" | "group" | "session", number> & {
   hasEnded: boolean;
 };
 
@@ -150,7 +150,7 @@ function processInProc(name: string): Listed {
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
   const [parent = 0, group = 0, session = 0] = fields.slice(1, 4).map(Number);
   const hasEnded = fields[0] === "Z" && Number(fields[17]) <= 1;
-  return { pid: Number(name), parent, group, session, foreground: Number(fields[5]), hasEnded };
+  return { pid: Number(name), parent, group, session, hasEnded };
 }
 
 async function pgrep(flag: string, id: number): Promise<number[]> {

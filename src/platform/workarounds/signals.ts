@@ -1,7 +1,8 @@
 /**
  * Keeps SIGUSR1 from Deno. On that signal, `deno run` opens a debugger on port 9229, through which
  * any user of the machine can run code in this process. No flag or listener prevents that, and
- * `keva run` gets the signal routinely. A compiled binary has no such debugger.
+ * `keva run` gets the signal routinely. A compiled binary has no such debugger. Deno also has no
+ * call that gives a signal its default action back.
  */
 
 import { tryOrUndefined } from "../calls.ts";
@@ -34,6 +35,19 @@ export function keepDebuggerClosed(): void {
   libc.symbols.signal(SYSTEM.sigusr1, DEFAULT_ACTION);
   libc.close();
   isTaken = true;
+}
+
+/**
+ * Ends this process by a signal for which an exit code is no substitute: systemd takes these for a
+ * clean stop, and a shell leaves its loop only after SIGINT. Returns for other signals.
+ */
+export function endBySignal(name: string): void {
+  const number = { SIGHUP: 1, SIGINT: 2, SIGPIPE: 13, SIGTERM: 15 }[name];
+  if (number === undefined) return;
+  const raise = { parameters: ["i32"], result: "i32" } as const;
+  const libc = tryOrUndefined(() => Deno.dlopen(SYSTEM.library, { signal: SYMBOLS.signal, raise }));
+  libc?.symbols.signal(number, DEFAULT_ACTION);
+  libc?.symbols.raise(number);
 }
 
 /** Calls `run` each time the signal arrives, until the returned function is called. */

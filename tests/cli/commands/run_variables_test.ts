@@ -23,6 +23,14 @@ Deno.test("keys become valid names, and later prefixes win", () => {
   assert.deepEqual(made(true), { DB_URL: "2", PORT: "1", _2X_: "1" });
 });
 
+Deno.test("the separator replaces only slashes", () => {
+  const { variables } = keyVariables([under("a/", { "db/max-size": "1" })], {
+    allow: [],
+    separator: "__",
+  });
+  assert.deepEqual([...variables.keys()], ["DB__MAX_SIZE"]);
+});
+
 Deno.test("no spelling of a key sets an unsafe variable unless it is allowed", () => {
   const names = ["PATH", "ld/preload", "LD_AUDIT", "node-options", "https_proxy", "BASH_FUNC_ls%%"];
   const prefixes = [under("a/", Object.fromEntries(names.map((name) => [name, "x"])))];

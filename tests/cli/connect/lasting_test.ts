@@ -24,7 +24,7 @@ function start(line: string, overrides: Partial<Context>) {
       start: ({ A }) => (stdout.write(`started ${A}\n`), ok(exit.promise)),
       setDeadline: () => {},
       signal: () => (exit.resolve(0), Promise.resolve([])),
-      signalMain: () => {},
+      passOn: () => exit.resolve(0),
       stop: () => Promise.resolve(exit.resolve(0)),
     }));
   };
@@ -43,6 +43,29 @@ async function admin({ keva, directory }: Site, ...lines: string[]): Promise<str
   }
   return output;
 }
+
+Deno.test(
+  "restarts in turn say at the start what a read-only token lacks",
+  LENIENT,
+  () =>
+    withSite(async (site) => {
+      await admin(site, "token create a --prefix app/ --read-only --out ./a.token", "put app/A 1");
+      const line =
+        `run app/ --one-at-a-time turns --settle 0 --token-file ${site.directory}/a.token -- x`;
+      await admin(site, "ca show --out ./own.pem");
+      const env = { KEVA_ENDPOINTS: site.endpoint, KEVA_CACERT: `${site.directory}/own.pem` };
+      const refused = start(line, { ...site.overrides, env });
+      assert.equal(await refused.exit, 1);
+      assert.match(refused.stderr(), /needs to read, watch and write under turns\//);
+      await admin(site, ...["read", "watch", "write"].map((one) => `policy add p,a,turns/,${one}`));
+      const allowed = start(line, { ...site.overrides, env });
+      await allowed.says("is ready");
+      await admin(site, "put app/A 2");
+      await allowed.says("started 2");
+      allowed.raise("SIGTERM");
+      assert.equal(await allowed.exit, 0);
+    }),
+);
 
 Deno.test(
   "commands wait for the cluster, outlast rotations, and fail once locked out",

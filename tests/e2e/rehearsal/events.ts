@@ -6,6 +6,7 @@ import { KevaStore } from "../in_use/keva_store.ts";
 import { PATRONI } from "../in_use/programs.ts";
 import { addressOf, type Machine } from "../support/machines.ts";
 import { Mistakes } from "./mistakes.ts";
+import { setWrongValue } from "./wrong_value.ts";
 
 export type Event = {
   readonly name: string;
@@ -58,6 +59,7 @@ export const EVENTS: readonly Event[] = [
   planned("rotate CA", rotateCa),
   planned("rotate tokens", rotateTokens),
   planned("provision again", provideAgain),
+  planned("wrong value", setWrongValue),
   failure("node killed", eachNode(killed)),
   silence("node frozen", eachNode(frozen)),
   silence("node cut off", eachNode(cutOff)),

@@ -1,0 +1,162 @@
+/** Decides when the program of `keva run` restarts: at once, or in turn with other instances. */
+
+import { CommandError, sleep, unlessAborted } from "../../base/mod.ts";
+import { KevaError } from "../../client/mod.ts";
+import type { Context } from "../context.ts";
+import { printNotice, warn } from "../io/messages.ts";
+import type { KeyEnvironment, Reading } from "./key_environment.ts";
+import { changedNames, namesText } from "./key_variables.ts";
+import { persist } from "./persistence.ts";
+import type { Readiness } from "./readiness.ts";
+import type { Registration } from "./registration.ts";
+import type { Change, RestartGroup } from "./restart_group.ts";
+import type { Supervisor } from "./supervisor.ts";
+
+const HALTED_POLL_MS = 2_000;
+/** A failure may have another cause than the variables, such as a database that is away. */
+const RETRY_SECONDS = 30;
+
+type Options = {
+  readonly supervisor: Supervisor;
+  readonly environment: KeyEnvironment;
+  readonly first: Reading;
+  readonly signal: AbortSignal;
+};
+
+export async function restartAtOnce(
+  context: Context,
+  { supervisor, environment, first, signal }: Options,
+): Promise<never> {
+  for (let good = first;;) {
+    await supervisor.start(good.variables);
+    const next = await environment.changedFrom(good, signal);
+    printRestart(context, { good, next });
+    await supervisor.stop();
+    good = next;
+  }
+}
+
+type TurnOptions = Options & {
+  readonly group: RestartGroup;
+  readonly registration: Registration | undefined;
+  readonly check: Readiness;
+};
+
+/** Only an instance that serves waits for its turn. One that is down starts whenever it can. */
+export class RestartsInTurn {
+  readonly #context: Context;
+  readonly #options: TurnOptions;
+  /** The variables of the last start, and those of the last one that became ready. */
+  #tried: Reading;
+  #good: Reading | undefined;
+  /** The variables from before a halt. With them, this instance stands in for the failed one. */
+  #fallback: Reading | undefined;
+  #objection: string | undefined;
+
+  constructor(context: Context, options: TurnOptions) {
+    this.#context = context;
+    this.#options = options;
+    this.#tried = options.first;
+  }
+
+  async run(): Promise<never> {
+    await this.#try(this.#tried);
+    if (this.#good === undefined) await this.#fallBack();
+    while (true) await (this.#tried === this.#good ? this.#followChange() : this.#recover());
+  }
+
+  async #try(reading: Reading): Promise<void> {
+    const { supervisor, group, registration, check, signal } = this.#options;
+    const { variables } = this.#tried = reading;
+    const failure = await supervisor.start(variables, (signal) => check(variables, signal));
+    if (failure) {
+      warn(
+        this.#context,
+        `the program has failed, so no other instance restarts: ${failure}; ` +
+          `it starts again at the next change, or in ${RETRY_SECONDS} s`,
+      );
+      return await this.#persist(() => group.reportFailure(signal));
+    }
+    this.#good = reading;
+    await registration?.resume(signal);
+    await this.#persist(() => group.reportReady(reading, signal));
+    printNotice(this.#context, "the program is ready");
+  }
+
+  /** Without this, each reboot during a halt would cost a further instance. */
+  async #fallBack(): Promise<void> {
+    const { group, environment, signal } = this.#options;
+    const revision = await this.#persist(() => group.goodRevision(signal));
+    if (revision === undefined) return;
+    try {
+      this.#fallback = await environment.readAt(revision, signal);
+    } catch (error) {
+      if (!(error instanceof KevaError || error instanceof CommandError)) throw error;
+      return warn(this.#context, `the former variables cannot be read: ${error.message}`);
+    }
+    printNotice(this.#context, `starting with the former variables, of revision ${revision}`);
+    await this.#try(this.#fallback);
+  }
+
+  async #recover(): Promise<void> {
+    const [{ environment, group, signal }, good] = [this.#options, this.#good];
+    const due = new AbortController();
+    const timer = this.#context.ports.clock.after(RETRY_SECONDS * 1000, () => due.abort());
+    const next = await environment.changedFrom(this.#tried, AbortSignal.any([signal, due.signal]))
+      .catch((error) => due.signal.aborted ? this.#tried : Promise.reject(error))
+      .finally(() => timer.cancel());
+    if (next !== this.#tried) {
+      printRestart(this.#context, { good: this.#tried, next });
+      if (good) await this.#persist(() => group.announce({ good, next }, signal));
+    }
+    await this.#try(next);
+  }
+
+  async #followChange(): Promise<void> {
+    const [{ environment, group, signal }, good] = [this.#options, this.#tried];
+    const next = await environment.changedFrom(good, signal);
+    // Taking the lock writes, which a halt of days should not do all the time.
+    if (
+      this.#objection &&
+      await this.#persist(() => this.#objectionTo({ good, next })) === this.#objection
+    ) {
+      return await unlessAborted(sleep(this.#context.ports.clock, HALTED_POLL_MS), signal);
+    }
+    let restart: Promise<void> | undefined;
+    const takeTurn = async (held: AbortSignal) => {
+      const change = { good, next: await environment.read(held) };
+      if (changedNames(good.variables, change.next.variables).length === 0) return;
+      const why = this.#objection = await this.#objectionTo(change);
+      if (why) return warn(this.#context, `not restarting, because ${why}`);
+      await group.announce(change, held);
+      held.throwIfAborted();
+      await (restart = this.#restart(change));
+    };
+    // A restart goes on if the lock is lost, because its announcement keeps the others waiting.
+    await this.#persist(() =>
+      group.withTurn(signal, takeTurn).catch((error) => restart ? undefined : Promise.reject(error))
+    );
+    await restart;
+  }
+
+  async #restart(change: Change): Promise<void> {
+    printRestart(this.#context, change);
+    await this.#options.registration?.end();
+    await this.#options.supervisor.stop();
+    await this.#try(change.next);
+  }
+
+  #objectionTo(change: Change): Promise<string | undefined> {
+    const { group, signal } = this.#options;
+    return group.objection(change, { isDaring: change.good === this.#fallback, signal });
+  }
+
+  #persist<T>(step: () => Promise<T>): Promise<T> {
+    const { signal } = this.#options;
+    return persist(this.#context, { meanwhile: "restarts have to wait", signal }, step);
+  }
+}
+
+function printRestart(context: Context, { good, next }: Change): void {
+  printNotice(context, `restarting for ${namesText(changedNames(good.variables, next.variables))}`);
+}

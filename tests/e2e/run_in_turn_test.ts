@@ -1,0 +1,89 @@
+/** keva run --one-at-a-time with real programs that fail. */
+
+import assert from "node:assert/strict";
+import { until } from "../support/wait.ts";
+import { type Cluster, clusterTest } from "./support/cluster.ts";
+import type { RunningProcess } from "./support/process.ts";
+import { setting, starts, WAIT } from "./support/run.ts";
+
+const SCRIPT = `echo start $A$B; [ $A = wrong ] && exit 3
+  trap 'rm $ME; echo down >> log; exit' TERM; echo up >> log; touch $ME; ${WAIT}`;
+
+/** Three instances, of which one has failed for a wrong value. */
+async function halted(t: ReturnType<typeof setting>, cluster: Cluster) {
+  await cluster.start();
+  await t.client.put("a/A", "1");
+  const start = (ME: string) =>
+    t.keva([
+      ...`run a/ --one-at-a-time a/turns --settle 0 --ttl 3 --register s/${ME}=x`.split(" "),
+      ...["--ready", "test -e $ME", "--", "sh", "-c", SCRIPT],
+    ], { ME });
+  const all = ["x", "y", "z"].map(start);
+  await allSay(all, /is ready/);
+  await t.client.put("a/A", "wrong");
+  const failed = await until("a failure", () => all.find(({ text }) => /ended with 3/.test(text)));
+  const others = all.filter((one) => one !== failed);
+  await allSay(others, /not restarting, because .* has failed/);
+  return { start, all, failed, others };
+}
+
+function allSay(all: readonly RunningProcess[], pattern: RegExp): Promise<unknown> {
+  return Promise.all(all.map((one) => one.line(pattern)));
+}
+
+clusterTest(
+  "a wrong value costs one instance until it is corrected",
+  { nodes: 1 },
+  async ({ cluster }) => {
+    await using t = setting(cluster);
+    const { all, failed, others } = await halted(t, cluster);
+    const count = async (prefix: string) =>
+      (await Array.fromAsync(t.client.list({ prefix }))).length;
+    assert.equal(await count("s/"), 2);
+    await t.client.put("a/B", "b");
+    await failed.line(/start wrongb/);
+    await t.client.put("a/A", "2");
+    await allSay(all, /start 2b/);
+    await until("the end", async () => await count("s/") === 3 && await count("a/turns/") === 0);
+    for (const one of others) assert.deepEqual(starts(one), ["start 1", "start 2b"]);
+    const log = Deno.readTextFileSync(`${cluster.directory}/log`);
+    assert.equal(log, "up\n".repeat(3) + "down\nup\n".repeat(3));
+  },
+);
+
+clusterTest(
+  "a halt outlasts the failed instance and a restart of another",
+  { nodes: 1 },
+  async ({ cluster }) => {
+    await using t = setting(cluster);
+    const { start, failed, others } = await halted(t, cluster);
+    await t.client.put("a/B", "b");
+    await failed.line(/start wrongb/);
+    await failed.kill();
+    await t.client.put("a/B", "c");
+    await allSay(others, /is not ready with the new A;/);
+    await others.pop()!.kill();
+    const again = start("w");
+    await again.line(/is not ready with the new A;/);
+    await t.client.put("a/A", "2");
+    await allSay([again, ...others], /start 2c/);
+    assert.deepEqual(starts(others[0]!), ["start 1", "start 2c"]);
+    assert.deepEqual(starts(again), ["start wrongc", "start 1", "start 2c"]);
+  },
+);
+
+clusterTest("a program that is not ready in time has failed", { nodes: 1 }, async ({ cluster }) => {
+  await cluster.start();
+  await using t = setting(cluster);
+  await t.client.put("a/A", "1");
+  const options = ["--one-at-a-time", "turns", "--ready-within", "1", "--ready", WAIT];
+  const process = t.keva(["run", "a/", ...options, "--", "sh", "-c", WAIT]);
+  await process.line(/not ready within 1 s/);
+  await until(
+    "its key",
+    async () => !(await t.client.list({ prefix: "turns/failed/" }).next()).done,
+  );
+  process.signal("SIGTERM");
+  assert.equal((await process.end()).signal, "SIGTERM");
+  assert.deepEqual(await Array.fromAsync(t.client.list({ prefix: "turns/" })), []);
+});

@@ -1,0 +1,115 @@
+/** A program behaves under keva run as it does alone: as a service, in a terminal and in a container. */
+
+import assert from "node:assert/strict";
+import { LINUX, type Need, program, SCRIPT } from "../support/needs.ts";
+import { until } from "../support/wait.ts";
+import { clusterTest } from "./support/cluster.ts";
+import { setting, WAIT } from "./support/run.ts";
+
+const UNSHARE = ["--pid", "--fork", "--kill-child", "--mount-proc"];
+/** It prints its signals. They are passed on in order, so USR2 shows that no other is under way. */
+const REPORTER = `for s in INT QUIT TERM USR1 USR2; do trap "echo got $s" $s; done
+  echo start $$ $PPID; ${WAIT}`;
+
+function runTest(
+  name: string,
+  needs: Need[],
+  test: (t: ReturnType<typeof setting>, directory: string) => Promise<void>,
+): void {
+  clusterTest(name, { nodes: 1, needs: [LINUX, ...needs] }, async ({ cluster }) => {
+    await cluster.start();
+    await using t = setting(cluster);
+    await t.client.put("a/A", "1");
+    await test(t, cluster.directory);
+  });
+}
+
+function childrenOf(pid: number): number[] {
+  return Deno.readTextFileSync(`/proc/${pid}/task/${pid}/children`).match(/\d+/g)?.map(Number) ??
+    [];
+}
+
+runTest("SIGTERM to all processes of a service reaches the program once", [], async (t) => {
+  const process = t.keva(["run", "a/", "--", "sh", "-c", REPORTER]);
+  await process.line(/start/);
+  for (const pid of childrenOf(process.pid)) Deno.kill(pid, "SIGTERM");
+  process.signal("SIGTERM");
+  await process.line(/got TERM/);
+  process.signal("SIGUSR2");
+  await process.line(/got USR2/);
+  assert.deepEqual(process.text.match(/got \w+/g), ["got TERM", "got USR2"]);
+});
+
+runTest(
+  "at a stop the key goes first, children finish, and keva ends by the signal",
+  [],
+  async (t, directory) => {
+    const script = `(${WAIT}; echo finished) &
+    trap 'echo stopping; wait; trap - TERM; kill $$' TERM; echo start; wait`;
+    const process = t.keva(["run", "--register", "me=x", "--", "sh", "-c", script]);
+    await process.line(/start/);
+    process.signal("SIGTERM");
+    await process.line(/stopping/);
+    await until("the key goes", async () => await t.client.get("me") === null);
+    Deno.writeTextFileSync(`${directory}/over`, "");
+    assert.deepEqual([(await process.end()).signal, process.lines.at(-1)], ["SIGTERM", "finished"]);
+  },
+);
+
+runTest("a program that goes on after SIGINT is registered again", [], async (t) => {
+  const process = t.keva(["run", "--register", "me=x", "--grace", "1", "--", "sh", "-c", REPORTER]);
+  await process.line(/start/);
+  const { revision } = (await t.client.get("me"))!;
+  process.signal("SIGINT");
+  await until("a new key", async () => ((await t.client.get("me"))?.revision ?? 0) > revision);
+});
+
+runTest(
+  "a program in a pipeline has the terminal, Ctrl-Z and one Ctrl-C",
+  [SCRIPT],
+  async (t, directory) => {
+    const type = (text: string) =>
+      Deno.writeTextFileSync(`${directory}/keys`, text, { append: true });
+    // A shell that is stopped while it starts a child stays in the kernel, so this one only reads.
+    const script = REPORTER.replace(
+      WAIT,
+      "until [ -e over ]; do read a < /dev/tty && echo read $a; done",
+    );
+    Deno.writeTextFileSync(`${directory}/main.sh`, script);
+    const process = t.under("bash", (words) => {
+      type(`true | ${words.join(" ")} -- sh main.sh\n`);
+      return [
+        "-c",
+        "exec script -qfc 'HISTFILE= bash --norc' /dev/null < <(tail -f --pid $$ keys)",
+      ];
+    });
+    const [, pid, keva] = await process.line(/start (\d+) (\d+)/);
+    const isStopped = () => Deno.readTextFileSync(`/proc/${pid}/stat`).includes(") T ");
+    type("yes\n");
+    await process.line(/read yes/);
+    type("\x1a");
+    await until("the stop", () => isStopped() && process.text.includes("Stopped"));
+    type("fg\n");
+    await until("it goes on", () => !isStopped());
+    type("\x03");
+    await process.line(/got INT/);
+    Deno.kill(Number(keva), "SIGQUIT");
+    await process.line(/got QUIT/);
+    assert.deepEqual(process.text.match(/got \w+/g), ["got INT", "got QUIT"]);
+  },
+);
+
+runTest("as process 1, keva run passes on signals and reaps zombies", [
+  program("PID namespaces", "unshare", ...UNSHARE, "true"),
+], async (t, directory) => {
+  const script =
+    `p=$(sleep 0.1 & echo $!); while [ -e /proc/$p ]; do sleep 0.05; done; ${REPORTER}; exit 7`;
+  const process = t.under("unshare", (words) => [...UNSHARE, ...words, "--", "sh", "-c", script]);
+  await process.line(/start/);
+  for (const name of ["USR1", "USR2", "QUIT", "INT", "TERM"] as const) {
+    Deno.kill(childrenOf(process.pid)[0]!, `SIG${name}`);
+    await process.line(new RegExp(`got ${name}`));
+  }
+  Deno.writeTextFileSync(`${directory}/over`, "");
+  assert.equal((await process.end()).code, 7);
+});
