@@ -66,4 +66,6 @@ export {
   revertActionOf,
 } from "./reverts.ts";
 export { asFolder, NameTree } from "./name_tree.ts";
-export { isJsonType, parseTypedValue } from "./typed_value.ts";
+export { jsonFault } from "./json_fault.ts";
+export { isRoundedInteger, literalOf, type Syntax } from "./literals.ts";
+export { isJsonType, meansString, parseTypedValue, syntaxOf, typedJson } from "./typed_value.ts";

@@ -166,3 +166,35 @@ clusterTest("web UI: a draft is not dropped without asking", OPTIONS, async ({ c
   await visit.close();
   await client.close();
 });
+
+clusterTest(
+  "web UI: short values are listed, and edits keep their type",
+  OPTIONS,
+  async ({ cluster }) => {
+    const { node, client } = await start(cluster, ["app/db/url", "app/m/a"]);
+    await client.put("app/debug", "False", { contentType: "application/yaml" });
+    await client.put("app/long", "x".repeat(201));
+    await client.putJson("app/ports", [80, 443]);
+    await client.put("app/url", `https://example.com/${"path/".repeat(20)}`);
+    await using browser = await openBrowser(`${cluster.directory}/profile`);
+    const visit = await Visit.open(browser, node, "#/keys");
+    await visit.button("Values").click();
+    await row(visit, "app/").click();
+    await visit.sees(/^False\n\[80,443\]\nhttps\S+$/, ".short-value");
+    await visit.check("values");
+    const edit = async (name: string, text: string) => {
+      await row(visit, name).click();
+      await visit.sees(`app/${name}`, ".item h2");
+      await visit.button("Edit").click();
+      await visit.page.getByLabel("New value").fill(text);
+    };
+    await edit("debug", "Flase");
+    await visit.sees("Programs will get this one as a string");
+    await visit.button("Save").click();
+    await visit.sees("Flase", ".short-value");
+    await edit("ports", "[80,\n443,,]");
+    await visit.button("Save").click();
+    await visit.sees('unexpected "," in line 2, column 5');
+    await visit.check("wrong-json");
+  },
+);

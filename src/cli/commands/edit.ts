@@ -5,7 +5,11 @@ import {
   CommandError,
   EMPTY,
   fromUtf8,
+  isJsonType,
+  jsonFault,
   limits,
+  meansString,
+  printableText,
   printedKey,
   readOrFail,
   shellPath,
@@ -16,8 +20,10 @@ import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { describeError } from "../error.ts";
 import { TEXT_TYPE } from "../formats/entry.ts";
+import { jsonOfStored } from "../formats/kept_type.ts";
 import { onSignals } from "../io/interruption.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
+import { warn } from "../io/messages.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 
 const LINE_FEED = 0x0a;
@@ -28,6 +34,7 @@ const EPILOGUE = `
 The editor is $VISUAL, else $EDITOR, else vi. The value is stored only if nobody has changed the key
 meanwhile, and keeps its content type, expiry and lease. If it cannot be stored, the draft stays in
 a private file, which the message names. A line end that the editor adds at the end is removed.
+A value of JSON must stay valid.
 
 Examples:
   keva edit shop/DATABASE_URL
@@ -63,9 +70,37 @@ export function editCommand(context: Context) {
       draft.write(value);
       const kept = `your draft is in ${shellPath(draft.path)}`;
       if (!edited.ok) throw new CommandError(`${edited.error}; nothing was stored, and ${kept}`);
+      const contentType = item?.contentType ?? TEXT_TYPE;
+      const putCommand = (revision = 0) =>
+        [
+          `keva put ${printedKey(key)} --file ${shellPath(draft.path)}`,
+          `--content-type ${shellWord(contentType)}`,
+          `--if-revision ${revision}`,
+          ...lifetimeFlag(item, context.ports.clock.wallTime()),
+        ].join(" ");
+      const fault = isJsonType(contentType) &&
+        jsonFault(new TextDecoder("utf-8", { ignoreBOM: true }).decode(value));
+      if (fault && item && jsonOfStored(item) !== undefined) {
+        throw new CommandError(
+          `the new value of ${printedKey(key)} is not JSON, so nothing was stored: ${
+            printableText(fault.text)
+          }\n` +
+            `${kept}; correct it or choose the type text/plain, and store it:\n  ${
+              putCommand(item.revision)
+            }`,
+        );
+      }
       try {
         const { revision } = await client.put(key, value, putOptions(item));
         draft.remove();
+        const decoder = new TextDecoder();
+        if (fault) warn(context, `${printedKey(key)} is still not JSON: ${fault.text}`);
+        else if (
+          !meansString(decoder.decode(before), contentType) &&
+          meansString(decoder.decode(value), contentType)
+        ) {
+          warn(context, `${printedKey(key)} had another type, and programs now get it as a string`);
+        }
         context.stdout.write(`stored at revision ${revision}\n`);
       } catch (error) {
         if (!(error instanceof KevaError)) throw error;
@@ -74,12 +109,7 @@ export function editCommand(context: Context) {
           ? `${printedKey(key)} was ${error.revision === 0 ? "deleted" : "changed"} while you ` +
             "edited it, so nothing was stored"
           : describeError(error, false).text;
-        const command = [
-          `keva put ${printedKey(key)} --file ${shellPath(draft.path)}`,
-          `--content-type ${shellWord(item?.contentType ?? TEXT_TYPE)}`,
-          `--if-revision ${(isConflict ? error.revision : item?.revision) ?? 0}`,
-          ...lifetimeFlag(item, context.ports.clock.wallTime()),
-        ].join(" ");
+        const command = putCommand(isConflict ? error.revision : item?.revision);
         throw new CommandError(`${reason}\n${kept}; to store it:\n  ${command}`);
       }
     });

@@ -15,6 +15,7 @@ import { connect, type ConnectOptions } from "../connect/connect.ts";
 import { type Format, formatOfFile, formatOption } from "../formats/format_option.ts";
 import { type ItemSink, openSink } from "../formats/item_sink.ts";
 import { cannotWrite } from "../formats/output.ts";
+import { separatorOption } from "../formats/variable_name.ts";
 import { itemCountText, ProgressCounter } from "../io/counter.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
@@ -33,6 +34,7 @@ directory appears only when it is complete, and only you can read it.
 In the format jsonl, each line is an object with key, value, contentType and, if the item expires or
 has a lease, expiresMs. Binary keys and values are in base64 as key64 and value64. The other formats
 have only values, with their keys relative to PREFIX, for "keva import --prefix" and for programs.
+Where a format cannot say what a value means, a warning names the key.
 
 With --stale, one node writes the items that it has, so it works without a majority of the nodes.
 The latest writes may be missing; "keva status" shows which node has applied the most.
@@ -52,6 +54,7 @@ export function exportCommand(context: Context) {
     .addOption(formatOption("the format to write (default: jsonl)"))
     .option("-f, --file <path>", "write to this file or new directory instead of standard output")
     .option("--prefix <prefix>", "the same as PREFIX")
+    .addOption(separatorOption())
     .addOption(pastRevisionOption(context))
     .option("--stale", "read from one node only, which may lag behind")
     .addOption(consistencyOption().hideHelp())
@@ -64,6 +67,9 @@ export function exportCommand(context: Context) {
         throw usageError("give the prefix as an argument or by --prefix, not both");
       }
       const { file, format = "jsonl", prefix: text = argument } = options;
+      if (options.separator !== undefined && format !== "env") {
+        throw usageError("--separator is for the names of variables; add --format env");
+      }
       const given = parsePrefix(text, options);
       const prefix = format === "jsonl" ? given : asFolder(given);
       const named = file !== undefined && options.format === undefined && formatOfFile(file);
@@ -84,6 +90,7 @@ type ExportOptions = ConnectOptions & {
   readonly prefix: Uint8Array;
   readonly file?: string | undefined;
   readonly format: Format;
+  readonly separator?: string | undefined;
   readonly consistency: Consistency;
   readonly revision?: Moment | "now" | undefined;
 };
@@ -93,8 +100,8 @@ async function exportItems(
   options: ExportOptions,
   signal: AbortSignal,
 ): Promise<void> {
-  const { text, prefix, file, format } = options;
-  const sink = openSink(context, { file, format, prefix, signal });
+  const { text, prefix, file, format, separator } = options;
+  const sink = openSink(context, { file, format, prefix, separator, signal });
   const counter = new ProgressCounter(context, { verb: "exported" });
   try {
     const client = await connect(context, options);

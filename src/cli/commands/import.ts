@@ -73,6 +73,7 @@ type ImportOptions = ConnectOptions & {
   readonly dryRun?: true | undefined;
   readonly prune?: true | undefined;
   readonly hidden?: true | undefined;
+  readonly document?: number | undefined;
   readonly parallel: number;
   readonly encoding?: ItemEncoding | undefined;
 };
@@ -84,6 +85,11 @@ export function importCommand(context: Context) {
     .argument("[file]", "the file or directory to read (default: standard input)")
     .option("--prefix <prefix>", "store configuration under this prefix, such as shop/")
     .addOption(formatOption("the format of FILE, if its name does not show it"))
+    .option(
+      "--document <number>",
+      "which document of a YAML file to read, from 1",
+      wholeNumberParser("It must be a whole number from 1.", { min: 1 }),
+    )
     .option("--dry-run", "show the changes, and store nothing")
     .option("--prune", "delete the keys under the prefix that FILE does not have")
     .option("--hidden", "include the files of a directory whose names begin with a dot")
@@ -108,7 +114,7 @@ export function importCommand(context: Context) {
       const options = { ...flags, file: path === "-" ? undefined : path };
       const { prefix, format = "jsonl", prune } = options;
       if (prefix !== undefined) return await importConfiguration(context, prefix, options);
-      if (prune || format !== "jsonl") throw usageError(NEEDS_PREFIX);
+      if (prune || options.document || format !== "jsonl") throw usageError(NEEDS_PREFIX);
       await importItems(context, options);
     });
 }
@@ -132,7 +138,7 @@ async function importConfiguration(
   prefixText: string,
   options: ImportOptions,
 ): Promise<void> {
-  const { file, format = formatAt(context, file), hidden = false } = options;
+  const { file, format = formatAt(context, file), hidden = false, document } = options;
   if (format === undefined) {
     if (file !== undefined) readOrFail(file, () => context.ports.disk.permissions(file));
     throw usageError(
@@ -144,9 +150,18 @@ async function importConfiguration(
       'items have whole keys; leave out --prefix, or move keys with "keva export --format json"',
     );
   }
+  if (document !== undefined && format !== "yaml") {
+    throw usageError("only YAML has several documents; leave out --document");
+  }
   const prefix = asFolder(parsePrefix(prefixText, {}));
   const { readImportSource } = await import("../formats/configuration.ts");
-  const source = await readImportSource(context, { file, format, prefix, withHidden: hidden });
+  const source = await readImportSource(context, {
+    file,
+    format,
+    prefix,
+    document,
+    withHidden: hidden,
+  });
   if (source.items.length === 0) {
     // An empty file is what a failed command leaves behind, so it must not prune everything.
     const empty = `${file ?? "the input"} has no keys`;
@@ -286,10 +301,13 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
     );
   }
   if (dryRun) {
-    const hasSameType: ImportSource["hasSameType"] = (a, b) => a.contentType === b.contentType;
     const stored = await withoutEndedLeases(client, items);
     warnOfEndedLeases(context, items.length - stored.length);
-    const source = { items: stored, hasSameType, isLeftOut: () => false };
+    const source: ImportSource = {
+      items: stored,
+      replacementOf: (_, item) => item,
+      isLeftOut: () => false,
+    };
     return await importChanges(context, source, { ...options, client, under: EMPTY });
   }
   warnOfEndedLeases(context, importer.leaseEnded);

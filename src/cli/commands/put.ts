@@ -1,11 +1,15 @@
 /** `keva put`: stores a value. */
 
 import { Option } from "@commander-js/extra-typings";
-import { usageError, utf8 } from "../../base/mod.ts";
+import { isJsonType, jsonFault, printedKey, usageError, utf8 } from "../../base/mod.ts";
+import { type KevaClient, KevaError } from "../../client/mod.ts";
 import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
+import { type Stored, TEXT_TYPE } from "../formats/entry.ts";
+import { jsonOfStored, typedVariants, withKeptType } from "../formats/kept_type.ts";
 import { readWholeInput } from "../io/input.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
+import { warn } from "../io/messages.ts";
 import {
   clientCommand,
   clientWriteOptions,
@@ -20,14 +24,15 @@ import { withCompletionKind } from "../io/value_kind.ts";
 const EPILOGUE = `
 Without VALUE and --file, the value is read from standard input.
 
+Without --content-type, a key that holds JSON or an imported number, boolean or list keeps its type
+if the new value fits it. Otherwise the value is stored as text or bytes, with a warning.
+
 Examples:
   keva put greeting hello
   keva put logo.png --file logo.png --content-type image/png
   date | keva put now
   keva put session/ann open --if-revision 0 --ttl 30s
   keva put workers/a up --lease "$(keva lease grant 30)"`;
-
-type Source = { readonly value: Uint8Array; readonly contentType: string };
 
 export function putCommand(context: Context) {
   return clientCommand("put")
@@ -60,28 +65,84 @@ export function putCommand(context: Context) {
       const key = parseKey(text, options);
       const source = await readValue(context, argument, options.file);
       const client = await connect(context, options);
-      const { revision } = await client.put(key, source.value, {
-        contentType: options.contentType ?? source.contentType,
-        ...options.ttl !== undefined && { ttlMs: options.ttl * 1000 },
-        ...options.lease !== undefined && { lease: options.lease },
-        ...clientWriteOptions(options),
-      });
+      const { clock } = context.ports;
+      const [startMs, warnings] = [clock.now(), [] as string[]];
+      const given = { ...source, contentType: options.contentType ?? source.contentType };
+      const mayKeepType = options.contentType === undefined && options.ifRevision !== 0;
+      const chosen = mayKeepType
+        ? await withTypeOfKey(client, key, { given, warn: (text) => warnings.push(text) })
+        : given;
+      // The read counts towards the timeout, in whole seconds because errors name the time.
+      const seconds = options.timeout - Math.floor((clock.now() - startMs) / 1000);
+      const others = mayKeepType ? [given, ...typedVariants(given)] : [];
+      const { revision } = await putOnce(
+        [chosen, ...others],
+        ({ value, contentType }) =>
+          client.put(key, value, {
+            contentType,
+            timeoutMs: 1000 * (seconds > 0 ? seconds : 1),
+            ...options.ttl !== undefined && { ttlMs: options.ttl * 1000 },
+            ...options.lease !== undefined && { lease: options.lease },
+            ...clientWriteOptions(options),
+          }),
+      );
+      const fault = isJsonType(given.contentType) &&
+        jsonFault(new TextDecoder().decode(given.value));
+      if (fault) warnings.push(`is not the JSON that its type says: ${fault.text}`);
+      for (const text of warnings) warn(context, `${printedKey(key)} ${text}`);
       const line = options.json ? JSON.stringify({ revision }) : `stored at revision ${revision}`;
       context.stdout.write(`${line}\n`);
     });
+}
+
+async function withTypeOfKey(
+  client: KevaClient,
+  key: Uint8Array,
+  { given, warn }: { given: Stored; warn: (warning: string) => void },
+): Promise<Stored> {
+  try {
+    const old = await client.get(key);
+    return old ? withKeptType(old, given, warn) : given;
+  } catch (error) {
+    // The write would only wait for the same failure again.
+    if (!(error instanceof KevaError) || [undefined, 401, 503, 504].includes(error.status)) {
+      throw error;
+    }
+    if (jsonOfStored({ ...given, contentType: "application/json" }) !== undefined) {
+      warn("is stored as a string, because its type could not be read; --content-type sets one");
+    }
+    return given;
+  }
+}
+
+/**
+ * Stores the first of the values. If the idempotency key was used while the key had another type, the
+ * cluster knows it with one of the others, and then only repeats its answer.
+ */
+async function putOnce<T>(
+  [first, ...others]: Stored[],
+  put: (one: Stored) => Promise<T>,
+): Promise<T> {
+  try {
+    return await put(first as Stored);
+  } catch (error) {
+    const isReused = error instanceof KevaError && error.code === "idempotencyKeyReused";
+    if (!isReused || others.length === 0) throw error;
+    return await putOnce(others, put);
+  }
 }
 
 async function readValue(
   context: Context,
   argument: string | undefined,
   file: string | undefined,
-): Promise<Source> {
+): Promise<Stored> {
   if (argument !== undefined && file !== undefined) {
     throw usageError("give the value as an argument or by --file, not both");
   }
   if (argument !== undefined) {
     if (!argument.isWellFormed()) throw usageError("the value is not valid text; use --file");
-    return { value: utf8(argument), contentType: "text/plain; charset=utf-8" };
+    return { value: utf8(argument), contentType: TEXT_TYPE };
   }
   const missing =
     "there is no value; give it as an argument (after -- if it begins with a hyphen), " +

@@ -1,15 +1,25 @@
 /** Reads and writes configuration in any format. Commands load this, and so the parsers, on demand. */
 
-import { CommandError, concat, decodeTextFile, limits, usageError, utf8 } from "../../base/mod.ts";
+import {
+  bytesEqual,
+  CommandError,
+  concat,
+  decodeTextFile,
+  limits,
+  printedKey,
+  usageError,
+  utf8,
+} from "../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { readWholeInput } from "../io/input.ts";
 import { warn } from "../io/messages.ts";
 import { isHidden, readDirectory } from "./directory.ts";
-import { type Entry, TEXT_TYPE, type WarnOfLine } from "./entry.ts";
+import { type Entry, type Stored, TEXT_TYPE, type WarnOfLine, type WriteOptions } from "./entry.ts";
 import { readEnv, writeEnv } from "./env.ts";
 import type { ConfigurationFormat } from "./format_option.ts";
 import type { ImportSource, SourceItem } from "./import_changes.ts";
-import { readNested, TREE_FORMATS, typedValue, writeNested } from "./nested.ts";
+import { jsonOfStored, withKeptType } from "./kept_type.ts";
+import { isExportOf, readNested, TREE_FORMATS, typedValue, writeNested } from "./nested.ts";
 import { FormatError } from "./tree.ts";
 
 /** What copying from a web page or a chat leaves in a line, and parsers do not name. */
@@ -26,6 +36,7 @@ export type ReadOptions = {
   readonly format: ConfigurationFormat;
   readonly prefix: Uint8Array;
   readonly withHidden: boolean;
+  readonly document?: number | undefined;
 };
 
 /** Reads and checks the whole source. Throws {@link CommandError} with the file and the line. */
@@ -47,11 +58,13 @@ export async function readImportSource(
   try {
     const warnOfLine: WarnOfLine = (line, text) => warn(context, `${placeOf(line)}: ${text}`);
     const items = (await entriesOf(context, options, warnOfLine)).map(itemOf);
-    const hasTypes = format in TREE_FORMATS;
     return {
       items,
-      hasSameType: (stored, item) =>
-        !hasTypes || (typedValue(stored) === undefined) === (item.contentType === TEXT_TYPE),
+      replacementOf: (stored, item) =>
+        replacementOf(stored, item, {
+          format,
+          warn: (text) => warn(context, `${item.place}: ${printedKey(item.key)} ${text}`),
+        }),
       isLeftOut: (key) =>
         format === "dir" && !withHidden &&
         isHidden(new TextDecoder().decode(key.subarray(prefix.length))),
@@ -62,9 +75,25 @@ export async function readImportSource(
   }
 }
 
+function replacementOf(
+  stored: Stored,
+  item: Stored,
+  { format, warn }: { format: ConfigurationFormat; warn: (warning: string) => void },
+): Stored {
+  const isSame = bytesEqual(stored.value, item.value);
+  if (format === "env" || format === "dir") {
+    return isSame ? stored : withKeptType(stored, item, warn);
+  }
+  if (isExportOf(TREE_FORMATS[format], stored, item)) return stored;
+  if (item.contentType !== TEXT_TYPE || typedValue(stored) !== undefined) return item;
+  if (isSame) return stored;
+  // An export writes a JSON document as a string.
+  return jsonOfStored(stored) === undefined ? item : withKeptType(stored, item, warn);
+}
+
 async function entriesOf(
   context: Context,
-  { file, format, withHidden }: ReadOptions,
+  { file, format, withHidden, document }: ReadOptions,
   warnOfLine: WarnOfLine,
 ): Promise<Entry[]> {
   if (format === "dir") {
@@ -76,7 +105,7 @@ async function entriesOf(
   if (!text.ok) throw new FormatError(undefined, text.error);
   try {
     if (format === "env") return readEnv(text.value, warnOfLine);
-    return readNested(TREE_FORMATS[format], text.value, warnOfLine);
+    return readNested(TREE_FORMATS[format], text.value, { warn: warnOfLine, document });
   } catch (error) {
     if (!(error instanceof FormatError) || error.line === undefined) throw error;
     const line = text.value.split("\n", error.line)[error.line - 1] ?? "";
@@ -89,6 +118,9 @@ async function entriesOf(
 export function configurationText(
   format: Exclude<ConfigurationFormat, "dir">,
   entries: readonly Entry[],
+  options: WriteOptions,
 ): string {
-  return format === "env" ? writeEnv(entries) : writeNested(TREE_FORMATS[format], entries);
+  return format === "env"
+    ? writeEnv(entries, options)
+    : writeNested(TREE_FORMATS[format], entries, options);
 }

@@ -4,16 +4,23 @@ import { CommandError, fromUtf8, printedKey, utf8 } from "../../base/mod.ts";
 
 export const TEXT_TYPE = "text/plain; charset=utf-8";
 
-export type Entry = {
+export type Stored = { readonly value: Uint8Array; readonly contentType: string };
+
+export type Entry = Stored & {
   /** The key without the prefix. */
   readonly name: string;
-  readonly value: Uint8Array;
-  readonly contentType: string;
   readonly line?: number | undefined;
 };
 
 /** Reports something in a file that its author may have meant differently. */
 export type WarnOfLine = (line: number | undefined, warning: string) => void;
+
+export type WriteOptions = {
+  /** Reports what the format cannot say, in the rest of a sentence that begins with the key. */
+  readonly warn: (name: string, warning: string) => void;
+  /** What a slash becomes in the name of a variable. */
+  readonly separator?: string | undefined;
+};
 
 /** The value as text. Throws {@link CommandError} if it is binary. */
 export function textOf({ name, value }: Entry): string {

@@ -5,8 +5,16 @@
  */
 
 import dotenv from "dotenv";
-import { utf8 } from "../../base/mod.ts";
-import { cannotExport, type Entry, TEXT_TYPE, textOf, type WarnOfLine } from "./entry.ts";
+import { isJsonType, utf8 } from "../../base/mod.ts";
+import {
+  cannotExport,
+  type Entry,
+  TEXT_TYPE,
+  textOf,
+  type WarnOfLine,
+  type WriteOptions,
+} from "./entry.ts";
+import { jsonOfStored } from "./kept_type.ts";
 import { FormatError } from "./tree.ts";
 import { variableName } from "./variable_name.ts";
 
@@ -80,18 +88,42 @@ function valueOf(written: string, warn: (warning: string) => void): string {
 }
 
 /** Quotes values so that a shell reads them alike, and runs nothing in them. */
-export function writeEnv(entries: readonly Entry[]): string {
+export function writeEnv(entries: readonly Entry[], { warn, separator }: WriteOptions): string {
   const keys = new Map<string, string>();
-  return entries.map((entry) => {
-    const name = /^[\w.-]+$/.test(entry.name) ? entry.name : variableName(entry.name);
+  const assignments = entries.map((entry) => {
+    const variable = variableName(entry.name, separator);
+    const name = /^[\w.-]+$/.test(entry.name) ? entry.name : variable;
     const other = keys.get(name);
     if (name === "") throw cannotExport(entry.name, "the key is the prefix, and has no name");
     if (other !== undefined) {
       throw cannotExport(entry.name, `${other} becomes ${name} too; rename one of them`);
     }
     keys.set(name, entry.name);
+    if (name !== variable) {
+      warn(entry.name, `keeps its name, which shells refuse; keva run calls it ${variable}`);
+    }
+    const doubt = doubtOf(entry);
+    if (doubt) warn(entry.name, doubt);
     return `${name}=${quotedValue(textOf(entry))}\n`;
-  }).join("");
+  });
+  // Node ends a value at an escaped quote, and its further lines then swallow the next variable.
+  const spills = (one: string) =>
+    /^[^=]+="/.test(one) && one.slice(0, one.lastIndexOf("\n", one.length - 2) + 1).includes('\\"');
+  return [...assignments.filter((one) => !spills(one)), ...assignments.filter(spills)].join("");
+}
+
+/** Why a program may not get the meaning of this value from a `.env` file. */
+function doubtOf(entry: Entry): string | undefined {
+  const [text, json] = [textOf(entry), jsonOfStored(entry)];
+  if (text.includes("\0")) return "has a zero byte, which no variable can hold";
+  if (![text, `'${text}'`, `"${text}"`].includes(quotedValue(text))) {
+    return "needs escapes, on which shells, Node and dotenv disagree; keva run passes it unchanged";
+  }
+  if (json === undefined || json === `"${text}"`) return undefined;
+  if (json === "null") return `is null, which .env lacks; it is written as the text "${text}"`;
+  if (json.startsWith('"')) return "is a JSON string, and is written with its quotes";
+  if (isJsonType(entry.contentType) || json === text) return undefined;
+  return `keeps its spelling of ${entry.contentType}, which the program must understand`;
 }
 
 function quotedValue(text: string): string {

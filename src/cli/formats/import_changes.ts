@@ -20,9 +20,9 @@ import {
   type TransactionStep,
 } from "../../client/mod.ts";
 import { describeError } from "../error.ts";
+import type { Stored } from "./entry.ts";
 
 type Quotas = HistoryRoom["quotas"];
-type Stored = { readonly value: Uint8Array; readonly contentType: string };
 export type SourceItem = Stored & {
   readonly key: Uint8Array;
   readonly place: string;
@@ -34,8 +34,8 @@ export type SourceItem = Stored & {
 
 export type ImportSource = {
   readonly items: readonly SourceItem[];
-  /** For an item whose value is stored already: whether its content type can stay. */
-  hasSameType(stored: Stored, item: SourceItem): boolean;
+  /** What to store for an item whose key exists. It is `stored` if that can stay. */
+  replacementOf(stored: Stored, item: SourceItem): Stored;
   /** Whether the source was read without keys like this one, so that it must not be pruned. */
   isLeftOut(key: Uint8Array): boolean;
 };
@@ -93,10 +93,11 @@ export async function compare(
       else if (item !== undefined) {
         const hasSameEnd = lease === item.lease &&
           (lease !== undefined || expiresMs === item.expiresMs);
-        const isSame = value && bytesEqual(value, item.value) && hasSameEnd &&
-          source.hasSameType({ value, contentType }, item);
+        const next = { ...item, ...value && source.replacementOf({ value, contentType }, item) };
+        const isSame = value && bytesEqual(value, next.value) && hasSameEnd &&
+          contentType === next.contentType;
         if (isSame) unchanged += Number(changes.delete(name));
-        else changes.set(name, { ...change, item, hasOtherEnd: !hasSameEnd });
+        else changes.set(name, { ...change, item: next, hasOtherEnd: !hasSameEnd });
       } else if (prune && !source.isLeftOut(key)) {
         // A key with a lease is a lock or a registration of a running program.
         if (lease === undefined) changes.set(name, change);

@@ -3,13 +3,16 @@
 import {
   bytesText,
   CommandError,
+  concat,
   fromUtf8,
   limits,
   printedKey,
   usageError,
+  utf8,
 } from "../../base/mod.ts";
 import { isStandardOutput } from "../../host/mod.ts";
 import type { Context } from "../context.ts";
+import { warn } from "../io/messages.ts";
 import { type ExportedItem, formatItem } from "./item_line.ts";
 import { writeDirectory } from "./directory.ts";
 import type { Entry } from "./entry.ts";
@@ -24,12 +27,13 @@ export type SinkOptions = {
   readonly file: string | undefined;
   readonly format: Format;
   readonly prefix: Uint8Array;
+  readonly separator?: string | undefined;
   readonly signal: AbortSignal;
 };
 
 export function openSink(
   context: Context,
-  { file, format, prefix, signal }: SinkOptions,
+  { file, format, prefix, separator, signal }: SinkOptions,
 ): ItemSink {
   if (format === "dir") {
     if (isStandardOutput(file)) throw usageError("name the new directory with --file");
@@ -39,7 +43,9 @@ export function openSink(
   if (format === "jsonl") return streaming(output);
   const sink = collecting(prefix, async (entries) => {
     const { configurationText } = await import("./configuration.ts");
-    await output.write(configurationText(format, entries));
+    const warnOfKey = (name: string, text: string) =>
+      warn(context, `${printedKey(concat([prefix, utf8(name)]))} ${text}`);
+    await output.write(configurationText(format, entries, { separator, warn: warnOfKey }));
     await output.finish();
   });
   return { ...sink, abandon: () => output.abandon() };

@@ -1,13 +1,12 @@
 /** JSON files. Comments and trailing commas are accepted, as many configuration files have them. */
 
 import { parse, type ValueNode } from "@humanwhocodes/momoa";
+import { literalOf } from "../../base/mod.ts";
 import { addMember, FormatError, hasMembers, newMapping, quoted } from "./tree.ts";
 import type { Tree, TreeFormat } from "./tree.ts";
 
-const LITERAL = /^(true|false|null|-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?)$/;
-
 export const json: TreeFormat = {
-  mediaType: "application/json",
+  syntax: "json",
   read,
   readValue: read,
   write: (root) => `${indented(root, "")}\n`,
@@ -18,7 +17,7 @@ export const json: TreeFormat = {
 export function fitsJson(tree: Tree): boolean {
   if (tree.kind === "list") return tree.items.every(fitsJson);
   if (tree.kind === "mapping") return tree.members.values().every(({ value }) => fitsJson(value));
-  return tree.kind === "string" || LITERAL.test(tree.text);
+  return tree.kind === "string" || literalOf(tree.text, "json") !== undefined;
 }
 
 function read(text: string): Tree {
@@ -60,7 +59,7 @@ function indented(tree: Tree, indent: string): string {
 function inline(tree: Tree): string {
   if (tree.kind === "list") return `[${tree.items.map(inline).join(",")}]`;
   if (tree.kind !== "mapping") {
-    return tree.kind === "literal" && LITERAL.test(tree.text) ? tree.text : quoted(tree.text);
+    return tree.kind === "literal" ? tree.text : quoted(tree.text);
   }
   return `{${[...tree.members].map(([name, { value }]) => `${quoted(name)}:${inline(value)}`)}}`;
 }

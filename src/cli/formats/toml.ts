@@ -5,7 +5,7 @@ import { addMember, FormatError, hasMembers, newMapping, quoted } from "./tree.t
 import type { Mapping, Tree, TreeFormat } from "./tree.ts";
 
 export const toml: TreeFormat = {
-  mediaType: "application/toml",
+  syntax: "toml",
   read,
   readValue,
   write: (root) => table(root, []).trimStart(),
@@ -90,13 +90,13 @@ function table({ members }: Mapping, path: readonly string[]): string {
 function inline(tree: Tree): string {
   if (tree.kind === "list") return `[${tree.items.map(inline).join(", ")}]`;
   if (tree.kind !== "mapping") {
-    return tree.kind === "literal" && isLiteral(tree.text) ? tree.text : quoted(tree.text);
+    return tree.kind === "literal" ? tree.text : quoted(tree.text);
   }
   const pairs = [...tree.members].map(([name, { value }]) => `${nameOf(name)} = ${inline(value)}`);
   return `{${pairs.join(", ")}}`;
 }
 
-function isLiteral(text: string): boolean {
+export function isTomlLiteral(text: string): boolean {
   try {
     return readValue(text).kind === "literal";
   } catch (error) {

@@ -1,5 +1,8 @@
 /** What JSON, YAML and TOML have in common: a tree whose values keep their spelling. */
 
+import type { Syntax } from "../../base/mod.ts";
+import type { WarnOfLine } from "./entry.ts";
+
 export type Tree =
   /** A literal is a value that is no string, such as `007`, `no` or a date. */
   | { readonly kind: "string" | "literal"; readonly text: string }
@@ -9,15 +12,20 @@ export type Tree =
 export type Mapping = { readonly kind: "mapping"; readonly members: Map<string, Member> };
 export type Member = { readonly value: Tree; readonly line?: number };
 
+export type FileOptions = {
+  readonly warn: WarnOfLine;
+  /** Which document of a YAML file to read, from 1. */
+  readonly document?: number | undefined;
+};
+
 export type TreeFormat = {
-  /** The content type of stored values that are written in this format. */
-  readonly mediaType: string;
+  readonly syntax: Syntax;
   /** Reads a file. Throws {@link FormatError}. */
-  read(text: string): Tree;
+  read(text: string, options: FileOptions): Tree;
   /** Reads what `inline` has written. Throws {@link FormatError}. */
   readValue(text: string): Tree;
   write(root: Mapping): string;
-  /** Writes a value in one line. */
+  /** Writes a value in one line. Its literals must be those of this format. */
   inline(value: Tree): string;
 };
 

@@ -10,14 +10,15 @@ import {
   Schema,
   type YAMLMap,
 } from "yaml";
-import { limits } from "../../base/mod.ts";
+import { limits, literalOf } from "../../base/mod.ts";
+import type { WarnOfLine } from "./entry.ts";
 import { addMember, FormatError, hasMembers, newMapping, quoted } from "./tree.ts";
-import type { Mapping, Tree, TreeFormat } from "./tree.ts";
+import type { FileOptions, Mapping, Tree, TreeFormat } from "./tree.ts";
 
 export const yaml: TreeFormat = {
-  mediaType: "application/yaml",
-  read: (text) => read(text) ?? newMapping(),
-  readValue: (text) => read(text) ?? NOTHING,
+  syntax: "yaml",
+  read: (text, options) => read(text, options) ?? newMapping(),
+  readValue: (text) => read(text, { warn() {} }) ?? NOTHING,
   write: (root) => hasMembers(root) ? block(root, "") : "{}\n",
   inline,
 };
@@ -36,37 +37,43 @@ const LITERALS = ["core", "yaml-1.1"].flatMap((schema) => new Schema({ schema })
   );
 
 function isLiteral(text: string): boolean {
-  return LITERALS.some((pattern) => pattern.test(text));
+  return literalOf(text, "yaml") !== undefined || LITERALS.some((pattern) => pattern.test(text));
 }
 
 /** Undefined if the text has no content. */
-function read(text: string): Tree | undefined {
+function read(text: string, { document, warn }: FileOptions): Tree | undefined {
   const lineCounter = new LineCounter();
   const lineAt = (offset: number) => lineCounter.linePos(offset).line;
   // The parser's own check for repeated names takes quadratic time.
   const options = { lineCounter, schema: "failsafe", uniqueKeys: false, prettyErrors: false };
-  const documents = [...parseAllDocuments(text, options)];
+  const all = [...parseAllDocuments(text, options)];
+  if (document !== undefined && document > all.length) {
+    throw new FormatError(undefined, `there is no document ${document}; it has ${all.length}`);
+  }
+  const documents = document === undefined ? all : all.slice(document - 1, document);
   const [error] = documents.flatMap(({ errors }) => errors);
   if (error) throw new FormatError(lineAt(error.pos[0]), `it is not valid YAML: ${error.message}`);
   const [first, second] = documents.flatMap(({ contents }) =>
     contents === null || contents.range[0] === contents.range[1] ? [] : contents
   );
   if (second !== undefined) {
-    const message = "a second document begins here; import each from a file of its own";
+    const message = `a second document begins here; choose one with --document 1 to ${all.length}`;
     throw new FormatError(lineAt(second.range[0]), message);
   }
-  return first && new Reader(lineAt).treeOf(first);
+  return first && new Reader(lineAt, warn).treeOf(first);
 }
 
 class Reader {
   readonly #lineAt: (offset: number) => number;
+  readonly #warn: WarnOfLine;
   /** An anchor is undefined while its own node is being read. */
   readonly #anchors = new Map<string, { tree: Tree; bytes: number } | undefined>();
   /** The size so far with all aliases expanded, which can grow exponentially. */
   #bytes = 0;
 
-  constructor(lineAt: (offset: number) => number) {
+  constructor(lineAt: (offset: number) => number, warn: WarnOfLine) {
     this.#lineAt = lineAt;
+    this.#warn = warn;
   }
 
   treeOf(node: ParsedNode | null): Tree {
@@ -112,7 +119,15 @@ class Reader {
         this.#fail(key, "a name must be text; put a value that begins with { or [ in quotes");
       }
       if (name.text !== "<<" || !isScalar(key) || key.type !== "PLAIN") {
-        addMember(mapping, name.text, { value: tree, line: this.#lineAt(key.range[0]) });
+        const line = this.#lineAt(key.range[0]);
+        // Few parsers take y and n for booleans, and they are common names.
+        if (name.kind === "literal" && literalOf(name.text, "yaml") && !/^[yn]$/i.test(name.text)) {
+          this.#warn(
+            line,
+            `the name ${name.text} becomes a string, which it is not for every parser of YAML; put it in quotes`,
+          );
+        }
+        addMember(mapping, name.text, { value: tree, line });
         continue;
       }
       for (const source of tree.kind === "list" ? tree.items : [tree]) {
@@ -153,7 +168,7 @@ function inline(tree: Tree): string {
   const part = (value: Tree) => inline(value) || "null";
   if (tree.kind === "list") return `[${tree.items.map(part).join(", ")}]`;
   if (tree.kind !== "mapping") {
-    return tree.kind === "literal" && isLiteral(tree.text) ? tree.text : stringOf(tree.text);
+    return tree.kind === "literal" ? tree.text : stringOf(tree.text);
   }
   const pairs = [...tree.members].map(([name, { value }]) =>
     `${nameOf(name, " ")}: ${part(value)}`

@@ -1,5 +1,6 @@
 /** How the views read keys: with which client and consistency, and whether at all. */
 
+import { bytesEqual } from "../../base/mod.ts";
 import type {
   Consistency,
   Difference,
@@ -16,6 +17,8 @@ import type { KeyPermissions } from "./permissions.ts";
 
 /** How often the key views poll. A tab that has a watch open shows changes sooner. */
 export const KEY_POLL_INTERVAL_MS = 5_000;
+
+const SHORT_VALUE_BYTES_MAX = 200;
 
 export type KeyReadContext = {
   readonly client: KevaClient;
@@ -34,6 +37,27 @@ export function listLevel(
   options: FolderListOptions,
 ): Promise<ListEntry[]> {
   return collect(reader.client.list({ consistency: reader.consistency, ...options }));
+}
+
+/** Like {@link listLevel}. It reads the stretches between long values again, with their values. */
+export async function listWithShortValues(
+  reader: KeyReadContext,
+  options: FolderListOptions,
+): Promise<ListEntry[]> {
+  const entries = await listLevel(reader, options);
+  const isLong = (one: ListEntry) => !one.folder && one.bytes > SHORT_VALUE_BYTES_MAX;
+  const stretches: ListEntry[][] = [[]];
+  for (const entry of entries) {
+    if (isLong(entry)) stretches.push([]);
+    else stretches.at(-1)?.push(entry);
+  }
+  const lists = await Promise.all(
+    stretches.map(({ 0: first, length: limit }) =>
+      first ? listLevel(reader, { ...options, start: first.key, limit, values: true }) : []
+    ),
+  );
+  const short = lists.flat().filter((one) => !isLong(one));
+  return entries.map((entry) => short.find(({ key }) => bytesEqual(key, entry.key)) ?? entry);
 }
 
 export function readChanges(

@@ -13,6 +13,8 @@ export type Route = {
   readonly key?: string | undefined;
   /** Set if all keys under `prefix` are listed, instead of one level. */
   readonly flat?: string | undefined;
+  /** Set if the list shows short values. They may be secrets, so the visitor must ask for it. */
+  readonly values?: string | undefined;
   /** Set while the form for a new key is shown in place of `key`. */
   readonly create?: string | undefined;
   /** The revision at which `key` is shown. */

@@ -7,19 +7,13 @@
 
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { bytesText, limits, utf8 } from "../../base/mod.ts";
+import { bytesText, isJsonType, jsonFault, limits, meansString, utf8 } from "../../base/mod.ts";
 import type { KevaClient, KevaError, Listed } from "../../client/mod.ts";
 import { mayDropDraft, useUnsavedDraft } from "../common/draft.ts";
 import { keyText, parseKeyInput } from "../common/key_text.ts";
 import { ErrorNotice, Notice, useFocus } from "../common/parts.tsx";
 import { asKevaError } from "../common/poll.ts";
-import {
-  EDITABLE_VALUE_BYTES_MAX,
-  editableText,
-  fromHexText,
-  hexText,
-  isJson,
-} from "./value_text.ts";
+import { EDITABLE_VALUE_BYTES_MAX, editableText, fromHexText, hexText } from "./value_text.ts";
 
 /** The timeout of a save, long enough to send the largest value over a slow network. */
 const TIMEOUT_MS = 30_000;
@@ -53,6 +47,7 @@ export function Editor({ client, target, current, initial, onEnd, onConflict }: 
   const [mayBeSaved, setMayBeSaved] = useState(false);
   const [wasTemporary] = useState(isTemporary(current ?? initial));
   const first = useFocus<HTMLInputElement & HTMLTextAreaElement>();
+  const form = useRef<HTMLFormElement>(null);
   const isNew = typeof target === "string";
   const isOvertaken = !isSaving && current?.revision !== base?.revision;
   const isRefused = typeof failure === "object" && failure.code === "conditionFailed";
@@ -61,6 +56,9 @@ export function Editor({ client, target, current, initial, onEnd, onConflict }: 
   const isValueChanged = contentOfDraft(draft) !== contentOfDraft(opened.draft);
   const isChanged = isValueChanged || name !== opened.name || contentType !== opened.contentType;
   const text = draft.form === "file" ? undefined : draft.text;
+  const becomesString = !isNew && opened.draft.form === "text" && text !== undefined &&
+    !isJsonType(contentType) &&
+    !meansString(opened.draft.text, opened.contentType) && meansString(text, contentType);
   useUnsavedDraft(isChanged ? { name: isNew ? name : keyText(target), text } : null);
   // A save may end after the visitor has left, and must not close what is shown by then.
   const end = useRef<Props["onEnd"] | null>(null);
@@ -75,7 +73,14 @@ export function Editor({ client, target, current, initial, onEnd, onConflict }: 
   const save = async (over: Listed | null): Promise<void> => {
     if (isSaving) return;
     const key = isNew ? parseKeyInput(name) : target;
-    const value = await bytesOf(draft, contentType);
+    const fault = draft.form === "text" && isJsonType(contentType) && jsonFault(draft.text);
+    if (fault) {
+      const field = form.current?.querySelector("textarea");
+      field?.setSelectionRange(fault.offset, fault.offset + 1);
+      field?.focus();
+      return setFailure(`This is not JSON: ${fault.text}. Correct it, or change the content type.`);
+    }
+    const value = await bytesOf(draft);
     if (typeof value === "string") return setFailure(value);
     setBase(over);
     setFailure(undefined);
@@ -99,7 +104,7 @@ export function Editor({ client, target, current, initial, onEnd, onConflict }: 
   };
 
   return (
-    <form class="editor" onSubmit={submit}>
+    <form ref={form} class="editor" onSubmit={submit}>
       {isNew && (
         <label>
           Key
@@ -156,6 +161,11 @@ export function Editor({ client, target, current, initial, onEnd, onConflict }: 
             : `changed meanwhile.${mayBeSaved ? OWN_ATTEMPT : ""} Its value now is below.`}
         </Notice>
       )}
+      {becomesString && (
+        <Notice tone="warning">
+          The value had another type. Programs will get this one as a string.
+        </Notice>
+      )}
       {wasTemporary && !isTemporary(current) && (
         <Notice tone="warning">
           The key had a lease or a time of expiry. If you save it now, it stays until it is deleted.
@@ -192,13 +202,12 @@ function contentOfDraft(draft: Draft): string | File | undefined {
 }
 
 /** The bytes of the edited value, or an error message for the visitor. */
-async function bytesOf(draft: Draft, contentType: string): Promise<Uint8Array | string> {
+async function bytesOf(draft: Draft): Promise<Uint8Array | string> {
   if (draft.form === "file") return await contentOf(draft.file);
   if (draft.form === "hex") {
     return fromHexText(draft.text) ?? "Write each byte as two hexadecimal digits, as in 00 ff.";
   }
-  const isWrong = /^application\/json\b/.test(contentType) && !isJson(draft.text);
-  return isWrong ? "This is not JSON. Correct it, or change the content type." : utf8(draft.text);
+  return utf8(draft.text);
 }
 
 async function contentOf(file: File | undefined): Promise<Uint8Array | string> {

@@ -29,11 +29,11 @@ export function placeOf(route: Route): FolderView {
   return { prefix, delimiter, folders, within: route.flat ? EMPTY : folders.at(-1) ?? EMPTY };
 }
 
-export function linkToFolder({ flat }: Route, folder: Uint8Array): string {
+export function linkToFolder({ flat, values }: Route, folder: Uint8Array): string {
   // The prefix is shown in the search field, so it is quoted only if it cannot be typed.
   const [text, printed] = [keyText(folder), printedKey(folder)];
   const isPlain = !printed.startsWith('"') && text === new TextDecoder().decode(folder);
-  return linkTo({ view: "keys", prefix: isPlain ? text : printed, flat });
+  return linkTo({ view: "keys", prefix: isPlain ? text : printed, flat, values });
 }
 
 type BreadcrumbsProps = { readonly route: Route; readonly folders: readonly Uint8Array[] };

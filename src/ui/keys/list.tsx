@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { useEffect } from "preact/hooks";
-import { bytesText, printedKey } from "../../base/mod.ts";
+import { bytesText, escapedValuePreview, fromUtf8, printedKey } from "../../base/mod.ts";
 import type { ListEntry } from "../../client/mod.ts";
 import { keyTextWithin, parseKeyInput } from "../common/key_text.ts";
 import { Card, ErrorNotice } from "../common/parts.tsx";
@@ -10,7 +10,12 @@ import { coversPrefix, overlapsPrefix } from "../common/permissions.ts";
 import { usePoll } from "../common/poll.ts";
 import { linkToKey, navigate, navigateInPlace, type Route } from "../common/route.ts";
 import { Search } from "../common/search.tsx";
-import { KEY_POLL_INTERVAL_MS, type KeyReadContext, listLevel } from "../common/reader.ts";
+import {
+  KEY_POLL_INTERVAL_MS,
+  type KeyReadContext,
+  listLevel,
+  listWithShortValues,
+} from "../common/reader.ts";
 import { Breadcrumbs, LayoutSwitch, linkToFolder, placeOf } from "./folders.tsx";
 
 const PAGE_ITEMS = 50;
@@ -32,12 +37,13 @@ export function KeyList({ reader, route, changes, onRevert }: Props): VNode {
   const { prefix = "", after } = route;
   const { folders, within, ...level } = placeOf(route);
   const range = { ...level, limit: PAGE_ITEMS + 1 };
+  const list = route.values ? listWithShortValues : listLevel;
   const page = usePoll({
-    subject: JSON.stringify([prefix, level.delimiter, after, reader.consistency]),
+    subject: JSON.stringify([prefix, level.delimiter, after, route.values, reader.consistency]),
     isPaused: reader.isPaused,
     pauseMs: () => KEY_POLL_INTERVAL_MS,
     read: (signal) =>
-      listLevel(reader, { ...range, ...after && { after: parseKeyInput(after) }, signal }),
+      list(reader, { ...range, ...after && { after: parseKeyInput(after) }, signal }),
   });
   useEffect(page.refresh, [changes]);
 
@@ -62,6 +68,15 @@ export function KeyList({ reader, route, changes, onRevert }: Props): VNode {
       actions={
         <>
           <LayoutSwitch route={route} />
+          <div class="choice">
+            <button
+              type="button"
+              aria-pressed={!!route.values}
+              onClick={() => navigate({ ...route, values: route.values ? undefined : "1" })}
+            >
+              Values
+            </button>
+          </div>
           {coversPrefix(read, level.prefix) && coversPrefix(write, level.prefix) && (
             <button
               type="button"
@@ -137,6 +152,7 @@ function Row({ item, within, route }: RowProps): VNode {
     );
   }
   const key = printedKey(item.key);
+  const value = item.value && fromUtf8(item.value).ok && escapedValuePreview(item.value, Infinity);
   return (
     <li>
       <a href={linkToKey(route, key)} aria-current={key === route.key && !route.create}>
@@ -144,7 +160,9 @@ function Row({ item, within, route }: RowProps): VNode {
         <span class="key grow">{name}</span>
         {item.lease !== undefined && <span class="badge">lease</span>}
         {item.expiresMs !== undefined && <span class="badge">expires</span>}
-        <span class="quiet">{bytesText(item.bytes)}</span>
+        {value
+          ? <span class="key short-value" title={value}>{value}</span>
+          : <span class="quiet">{bytesText(item.bytes)}</span>}
       </a>
     </li>
   );

@@ -1,6 +1,6 @@
 /** Values as text, as indented JSON and as hexadecimal digits, and the way back for the editor. */
 
-import { escapeForTerminal, fromUtf8, hex, utf8 } from "../../base/mod.ts";
+import { escapeForTerminal, fromUtf8, hex, jsonFault, utf8 } from "../../base/mod.ts";
 
 /** Longer values are not indented and not edited, which would keep the browser busy. */
 export const EDITABLE_VALUE_BYTES_MAX = 128 * 1_024;
@@ -11,7 +11,7 @@ const JSON_TOKEN = /"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:"]+/g
 /** Indents JSON as text, because parsing would round numbers. Returns null for other values. */
 export function indentedJson(value: Uint8Array): string | null {
   const text = value.length <= EDITABLE_VALUE_BYTES_MAX ? fromUtf8(value) : null;
-  if (!text?.ok || !isJson(text.value)) return null;
+  if (!text?.ok || jsonFault(text.value)) return null;
   let depth = 0;
   const line = (): string => `\n${"  ".repeat(Math.min(depth, INDENT_MAX))}`;
   const tokens = Array.from(text.value.matchAll(JSON_TOKEN), ([token]) => {
@@ -22,15 +22,6 @@ export function indentedJson(value: Uint8Array): string | null {
     return token === ":" ? ": " : token;
   });
   return tokens.join("");
-}
-
-export function isJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 /** The bytes from `start` to `end`, both moved to the beginning of a character. */

@@ -23,7 +23,9 @@ async function against(
   args: string[],
   options: Omit<WorldOptions, "args" | "cluster"> = {},
 ) {
-  const cluster = fakeCluster(step);
+  // A put first reads the type of its key.
+  const reads = args[0] === "put" ? [new Response(null, { status: 204 })] : [];
+  const cluster = fakeCluster(...reads, step);
   const given = world({ ...options, args, cluster });
   const exit = await run(given.context);
   return {
@@ -31,7 +33,7 @@ async function against(
     stdout: given.stdout(),
     bytes: given.stdoutBytes(),
     stderr: given.stderr(),
-    call: cluster.calls[0],
+    call: cluster.calls[reads.length],
   };
 }
 
@@ -149,6 +151,13 @@ Deno.test("put reports an unknown effect, with the idempotency key for a retry",
     "keva: localhost:380 did not answer within 200 ms. It may have happened. " +
       "Send it again with the idempotency key k1, so that it happens only once.\n",
   );
+});
+
+Deno.test("put does not wait a second time if the read of the type gets no answer", async () => {
+  const cluster = fakeCluster("hang");
+  const { exit, stderr } = await keva(["put", "k", "v", "--timeout", "0.2"], { cluster });
+  assert.deepEqual([exit, cluster.calls.filter(({ method }) => method === "PUT")], [1, []]);
+  assert.match(stderr, /did not answer within 200 ms/);
 });
 
 Deno.test("delete succeeds even if the key does not exist", async () => {

@@ -211,3 +211,82 @@ test("edit overwrites no newer value, and keeps the draft", async (t) => {
   assert.deepEqual([await Deno.readTextFile(path), await t.stored()], ["half", { a: "mine" }]);
   assert.equal((await Deno.stat(path)).mode! & 0o077, 0);
 });
+
+test("edit refuses to break JSON, and warns if a value becomes a string", async (t) => {
+  await t.keva("import --prefix a --format yaml", { stdin: "list: [1]\nflag: False" });
+  const { exit, stderr } = await t.keva("edit a/list", editor(() => "[1,,]"));
+  assert.deepEqual([exit, (await t.stored())["a/list"]], [1, "[1]"]);
+  assert.match(stderr, /a\/list is not JSON.* line 1, column 4/);
+  assert.equal(await Deno.readTextFile(/draft is in (\S+);/.exec(stderr)?.[1] ?? ""), "[1,,]");
+  assert.match((await t.keva("edit a/flag", editor(() => "Flase"))).stderr, /a\/flag .* string/);
+  await t.keva("put a/flag False");
+  assert.equal((await t.client.get("a/flag"))?.json(), false);
+});
+
+test("put and an import of .env keep types, in the export and in a live object", async (t) => {
+  const stdin = "a: true\nb: False\nc: 1\nd: 1\ne: '1'\nf:\ng: [~, 0x1F, .inf]\nh: 1\n";
+  await t.keva("import --prefix p --format yaml", { stdin });
+  await t.client.putJson("p/i", "text");
+  for (const line of ["p/a false", "p/b", "p/e 2"]) {
+    assert.equal((await t.keva(`put ${line}`, { stdin: "True\n" })).stderr, "");
+  }
+  assert.equal((await t.stored())["p/b"], "True");
+  assert.match((await t.keva("put p/d many")).stderr, /warning: p\/d had the type/);
+  const { stderr } = await t.keva("import --prefix p --format env", { stdin: "c=2\nh=x" });
+  assert.match(stderr, /^keva: warning: standard input, line 2: p\/h had the type/);
+  const expected = {
+    a: false,
+    b: true,
+    c: 2,
+    d: "many",
+    e: "2",
+    f: null,
+    g: [null, 31, ".inf"],
+    h: "x",
+    i: "text",
+  };
+  const { stdout } = await t.keva("export p --format json");
+  await using live = await t.client.live("p/");
+  assert.deepEqual([JSON.parse(stdout), live.value], [expected, expected]);
+  assert.match(
+    (await t.keva("import --prefix p --format json", { stdin: stdout })).stdout,
+    /9 unch/,
+  );
+});
+
+test("put can be repeated with its idempotency key after the type has changed", async (t) => {
+  await t.client.putJson("a", 1);
+  const first = await t.keva("put a --idempotency-key k", { stdin: "2\n" });
+  await t.client.put("a", "text");
+  assert.deepEqual(await t.keva("put a --idempotency-key k", { stdin: "2\n" }), first);
+  assert.equal((await t.keva("put a 3 --idempotency-key k")).exit, 1);
+  assert.deepEqual(await t.stored(), { a: "text" });
+});
+
+Deno.test("put works for a caller that may not read, and warns of the type", () =>
+  withCluster(async (cluster) => {
+    const node = cluster.node("n1");
+    const error = { code: "forbidden", effect: "none", message: "no", next: "Ask." };
+    const fetch: typeof globalThis.fetch = (input, init) =>
+      init?.method === "PUT"
+        ? node.fetch(input, init)
+        : Promise.resolve(Response.json({ error }, { status: 403 }));
+    const { exit, stderr } = await on(cluster, ["put", "a", "false"], { overrides: { fetch } });
+    assert.deepEqual([exit, (await node.client().get("a"))?.text()], [0, "false"]);
+    assert.match(stderr, /a is stored as a string/);
+  }));
+
+test("a document and a separator can be chosen, and an export names what it changes", async (t) => {
+  const stdin = "a: 1\n---\ndb: {pool: ~}\n";
+  const run = (flags: string) => t.keva(`import --prefix p --format yaml${flags}`, { stdin });
+  assert.match((await run("")).stderr, /--document 1 to 2/);
+  assert.match((await run(" --document 3")).stderr, /no document 3; it has 2/);
+  await run(" --document 2");
+  assert.equal((await t.keva("export p --format env --separator __")).stdout, "DB__POOL='~'\n");
+  await t.client.putJson("p/db", { a: 1 });
+  await t.client.put("p/a.b", "12:30", { contentType: "application/toml" });
+  const { stdout, stderr } = await t.keva("export p --format toml");
+  assert.match(stdout, /= 12:30:00\n/);
+  assert.match(stderr, /p\/db is a JSON document[^]*p\/db\/pool has null[^]*p\/db is both/);
+  assert.match((await t.keva("export p --format env")).stderr, /p\/a.b keeps its name/);
+});

@@ -95,7 +95,7 @@ Deno.test("the shell passes its options for the connection to all commands", asy
     fakeCluster(done({ revision: 1 }), done({ revision: 2 })),
   );
   const args = ["--endpoints", "far:1", "--token", "keva_secret"];
-  await typed(["put a 1", "put b 2 --endpoints near:2"], { args, fetch });
+  await typed(["delete a", "delete b --endpoints near:2"], { args, fetch });
   const about = ({ url, headers }: Call) => [new URL(url).host, headers.get("authorization")];
   assert.deepEqual(calls.map(about), [
     ["far:1", "Bearer keva_secret"],
@@ -130,7 +130,11 @@ Deno.test("the shell completes commands and their options", async () => {
 
 Deno.test("commands from a pipe run until the first failure", async () => {
   const cluster = withoutMembers(
-    fakeCluster(done({ revision: 1 }), new Response(null, { status: 204 })),
+    fakeCluster(
+      new Response(null, { status: 204 }),
+      done({ revision: 1 }),
+      new Response(null, { status: 204 }),
+    ),
   );
   const stdin = utf8(`# as a script\nkeva put k v\n\nget k\nput never begun\n`);
   const { exit, stdout, stderr } = await keva(["shell"], { cluster, stdin });

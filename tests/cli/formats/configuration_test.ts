@@ -27,6 +27,10 @@ async function read(format: TextFormat, content: string | Uint8Array) {
   return { entries, values: valuesOf(entries), warnings: stderr() };
 }
 
+function written(format: TextFormat, entries: readonly Entry[]): string {
+  return configurationText(format, entries, { warn() {} });
+}
+
 function valuesOf(entries: readonly Entry[]): Record<string, string> {
   return Object.fromEntries(entries.map(({ name, value }) => [name, decoded(value)]));
 }
@@ -53,7 +57,7 @@ Deno.test("any keys and text values survive an export and an import as JSON, YAM
     values,
     async (format, map) => {
       const entries = textEntries(map);
-      assert.deepEqual((await read(format, configurationText(format, entries))).entries, entries);
+      assert.deepEqual((await read(format, written(format, entries))).entries, entries);
     },
   );
   await fc.assert(property, { numRuns: 600 });
@@ -84,7 +88,7 @@ Deno.test("a document means the same to another parser after an import and an ex
   const plain = (value: unknown) => JSON.parse(JSON.stringify(value));
   const property = fc.asyncProperty(format, format, mapping, async (from, to, document) => {
     const { entries } = await read(from, OTHER_PARSERS[from].write(document));
-    const exported = configurationText(to, entries);
+    const exported = written(to, entries);
     assert.deepEqual(plain(OTHER_PARSERS[to].read(exported)), plain(document));
   });
   await fc.assert(property, { numRuns: 600 });
@@ -96,7 +100,7 @@ const variables = fc.array(fc.tuple(fc.stringMatching(/^v_\w{0,4}$/), text))
 Deno.test("any variables survive an export and an import as .env", async () => {
   const property = fc.asyncProperty(variables, async (map) => {
     const entries = textEntries(map);
-    assert.deepEqual((await read("env", configurationText("env", entries))).entries, entries);
+    assert.deepEqual((await read("env", written("env", entries))).entries, entries);
   });
   await fc.assert(property, { numRuns: 1_000 });
 });
@@ -105,7 +109,7 @@ const shell = need("/bin/sh", () => Deno.build.os !== "windows");
 testWith("a shell reads the same values from an exported .env", [shell], async () => {
   const values = fc.sample(text, 300).filter((one) => !/[\0\r]/.test(one));
   const entries = textEntries(new Map(values.map((value, at) => [`V${at}`, value])));
-  const script = configurationText("env", entries) +
+  const script = written("env", entries) +
     `printf '%s\\0' ${values.map((_, at) => `"$V${at}"`).join(" ")}`;
   const { stdout } = await new Deno.Command("/bin/sh", { args: ["-c", script] }).output();
   assert.deepEqual(decoded(stdout).split("\0").slice(0, -1), values);
@@ -120,11 +124,11 @@ Deno.test("values keep their spelling, and are written without quotes again", as
   for (const format of TREE_FORMATS) {
     const { entries, values } = await read(format, files[format]);
     assert.equal(values["v"], "1.10");
-    assert.equal(configurationText(format, entries), files[format]);
+    assert.equal(written(format, entries), files[format]);
   }
   const { entries, values } = await read("yaml", files.yaml);
   assert.deepEqual([values["a"], values["b"], values["c"], values["e"]], ["007", "no", "no", ""]);
-  assert.deepEqual(JSON.parse(configurationText("json", entries))["list"], ["007", 1.1]);
+  assert.deepEqual(JSON.parse(written("json", entries))["list"], [7, 1.1]);
 });
 
 const FILES: [TextFormat, string, Record<string, string>, RegExp?][] = [
@@ -138,7 +142,12 @@ const FILES: [TextFormat, string, Record<string, string>, RegExp?][] = [
   ["env", "A=“b”\n", { A: "“b”" }, /f, line 1: A .* typographic quotes/],
   ["env", "A=${B}/x\n", { A: "${B}/x" }, /f, line 1: A .* not expanded/],
   ["env", "A='1\n'\nA=2\n", { A: "2" }, /f, line 3: A is in line 1 too/],
-  ["json", '{ // c\n"a.b": {"c": {}}, "d/e": 1, }', { "a.b/c": "{}", "d/e": "1" }],
+  [
+    "json",
+    '{ // c\n"a.b": {"c": {}}, "d/e": 1, }',
+    { "a.b/c": "{}", "d/e": "1" },
+    /"d\/e" has a slash/,
+  ],
   ["json", '{"a":\n{"b/c": 1}}', { "a/b/c": "1" }, /f, line 2: "b\/c" has a slash/],
   ["yaml", "---\na: &x\n  b: 1\n  c: 2\nd:\n  b: 3\n  <<: *x\n---\n", {
     "a/b": "1",
@@ -146,7 +155,8 @@ const FILES: [TextFormat, string, Record<string, string>, RegExp?][] = [
     "d/b": "3",
     "d/c": "2",
   }],
-  ["yaml", "on: !!str 1\n007: |\n  a\n  b\n", { on: "1", "007": "a\nb\n" }],
+  ["yaml", "on: !!str 1\n007: |\n  a\n  b\n", { on: "1", "007": "a\nb\n" }, /line 1: the name on /],
+  ["yaml", "a:\n  b: no\n", { "a/b": "no" }, /line 2: a\/b has no, on which YAML 1.1 and 1.2/],
   ["yaml", "# nothing\n", {}],
   ["toml", 'a.b = 1\n"c.d" = """\nx\ny"""\n[[s]]\nh = 1\n[s.t]\nu = 2\n[[s]]\n[e]\n', {
     "a/b": "1",
@@ -200,7 +210,7 @@ Deno.test("what cannot be read is refused with its line", async () => {
 
 Deno.test("an export to .env names variables, and refuses keys that get the same name", () => {
   const exported = (...names: string[]) =>
-    configurationText("env", textEntries(new Map(names.map((name) => [name, "1"]))));
+    written("env", textEntries(new Map(names.map((name) => [name, "1"]))));
   assert.equal(exported("db/url", "a.b", "port"), "a.b=1\nDB_URL=1\nport=1\n");
   assert.throws(() => exported("db/url", "DB_URL"), /db\/url: DB_URL becomes DB_URL too/);
 });

@@ -1,0 +1,70 @@
+/** What a value without quotes means in JSON, YAML and TOML, for exports and live objects alike. */
+
+export type Syntax = "json" | "yaml" | "toml";
+
+export type Literal = {
+  /** `unclear` is a spelling such as `no` or `010`, which stays text because any guess may be wrong. */
+  readonly kind: "null" | "boolean" | "number" | "notFinite" | "time" | "unclear";
+  /** Its spelling in JSON. Without one, programs get its text. */
+  readonly json?: string;
+  /** Whether parsers of YAML 1.1 and 1.2 read it differently. */
+  readonly isDisputed?: boolean;
+};
+
+const PATTERNS = {
+  yaml: {
+    null: /^(|~|null|Null|NULL)$/,
+    boolean: /^(true|True|TRUE|false|False|FALSE)$/,
+    notFinite: /^([+-]?\.(inf|Inf|INF)|\.(nan|NaN|NAN))$/,
+    time:
+      /^\d{4}-\d\d?-\d\d?(([Tt]|[ \t]+)\d\d?:\d\d?:\d\d?(\.\d+)?([ \t]*(Z|[+-]\d\d?(:\d\d)?))?)?$/,
+    number:
+      /^[+-]?(0x_*[\da-fA-F][\da-fA-F_]*|0o[0-7]+|0b_*[01][01_]*|(\d[\d_]*(\.[\d_]*)?|\.\d[\d_]*)([eE][+-]?\d+)?)$/,
+  },
+  toml: {
+    boolean: /^(true|false)$/,
+    notFinite: /^[+-]?(inf|nan)$/,
+    time: /^(\d{4}-\d\d-\d\d|(\d{4}-\d\d-\d\d[T ])?\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)?)$/i,
+    number:
+      /^(0x[\da-fA-F](_?[\da-fA-F])*|0o[0-7](_?[0-7])*|0b[01](_?[01])*|[+-]?(0|[1-9](_?\d)*)(\.\d(_?\d)*)?([eE][+-]?\d(_?\d)*)?)$/,
+  },
+  json: {
+    null: /^null$/,
+    boolean: /^(true|false)$/,
+    number: /^-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?$/,
+  },
+};
+
+/** YAML 1.1 reads these as booleans, as octal numbers, and as numbers to the base 60. */
+const UNCLEAR_IN_YAML = [
+  /^([yYnN]|[Yy]es|YES|[Nn]o|NO|[Oo]n|ON|[Oo]ff|OFF)$/,
+  /^[+-]?0(?!0*[0-7]$)[\d_]+$/,
+  /^[+-]?\d[\d_]*(:[0-5]?\d)+(\.[\d_]*)?$/,
+];
+const NUMBER_IN_ANY_YAML = /^(0x[\da-fA-F]+|[+-]?\d+|([+-]?\d+\.\d*|\.\d+)([eE][+-]\d+)?)$/;
+
+/** Undefined if the text is no literal. */
+export function literalOf(text: string, syntax: Syntax): Literal | undefined {
+  if (syntax === "yaml" && UNCLEAR_IN_YAML.some((pattern) => pattern.test(text))) {
+    return { kind: "unclear", isDisputed: true };
+  }
+  const found = Object.entries(PATTERNS[syntax]).find(([, pattern]) => pattern.test(text));
+  const kind = found?.[0] as Literal["kind"] | undefined;
+  if (kind === "null") return { kind, json: "null" };
+  if (kind === "boolean") return { kind, json: text.toLowerCase() };
+  if (kind !== "number") return kind && { kind };
+  const isDisputed = syntax === "yaml" && !NUMBER_IN_ANY_YAML.test(text);
+  return { kind, json: jsonNumber(text), isDisputed };
+}
+
+/** It works on the digits, so that none is lost, and a float stays one for languages that care. */
+function jsonNumber(text: string): string {
+  const [sign, digits] = [text.startsWith("-") ? "-" : "", text.replace(/^[+-]|_/g, "")];
+  if (/^0[xob]/.test(digits)) return sign + BigInt(digits);
+  return sign + digits.replace(/^0+(?=\d)/, "").replace(/^\./, "0.").replace(/\.(?!\d)/, ".0");
+}
+
+/** Whether this is an integer that would have other digits as a number of JavaScript. */
+export function isRoundedInteger(json: string): boolean {
+  return /^-?\d{16,}$/.test(json) && String(Number(json)) !== json;
+}
