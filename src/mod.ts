@@ -4,7 +4,7 @@
  * @module
  */
 
-export * from "./client/mod.ts";
+export * from "./client/public.ts";
 export type { Config } from "./config/mod.ts";
 export {
   createTestCluster,

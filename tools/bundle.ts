@@ -9,7 +9,7 @@
 
 import { builtinModules, isBuiltin } from "node:module";
 import { basename } from "node:path";
-import { build, type Plugin, stop, transform } from "esbuild";
+import { build, type BuildOptions, type Plugin, stop, transform } from "esbuild";
 import {
   type BundledPackage,
   denoPackage,
@@ -102,6 +102,8 @@ export type BundleOptions = {
   readonly shortNames?: boolean;
   /** The version of Deno that the licences name, if it is not the pinned one. */
   readonly denoVersion?: string;
+  /** More entry points, which share code with the first. They keep the names of their files. */
+  readonly others?: readonly string[];
 };
 
 /** Modules, source maps and licences by name. They do not depend on the location of `root`. */
@@ -117,13 +119,16 @@ export async function bundle(
 export async function bundleWithPackages(
   root: string,
   entry: string,
-  { shortNames = false, denoVersion }: BundleOptions = {},
+  { shortNames = false, denoVersion, others = [] }: BundleOptions = {},
 ): Promise<{ files: Map<string, Uint8Array>; packages: BundledPackage[] }> {
   const pageInputs: string[] = [];
   try {
     const result = await build({
       absWorkingDir: root,
-      entryPoints: [{ in: entry, out: MAIN_MODULE.replace(".js", "") }],
+      entryPoints: [
+        { in: entry, out: MAIN_MODULE.replace(".js", "") },
+        ...others.map((path) => ({ in: path, out: basename(path, ".ts") })),
+      ],
       outdir: ".", // Not written: it makes the paths in the source map relative to `root`.
       write: false,
       metafile: true,
@@ -159,18 +164,31 @@ export async function bundleWithPackages(
   }
 }
 
-/** The client library as one module, which runs on Deno, on Node and in browsers. */
+export const CLIENT_ENTRY = "src/client/public.ts";
+
+/** Jest refuses `import()` in CommonJS, which has no `import.meta` either; `createRequire` takes a path too. */
+const COMMON_JS: BuildOptions = {
+  platform: "node",
+  supported: { "dynamic-import": false },
+  define: { "import.meta.url": "__filename" },
+  banner: { js: '"use strict";' },
+};
+
+/** The client library as one module, which runs on Deno, Node and Bun, and in browsers. */
 export async function bundleClient(
   root: string,
+  { entry = CLIENT_ENTRY, format = "esm" }: { entry?: string; format?: "esm" | "cjs" } = {},
 ): Promise<{ code: string; packages: BundledPackage[] }> {
   try {
     const { outputFiles, metafile } = await build({
       absWorkingDir: root,
-      entryPoints: ["src/client/mod.ts"],
+      ...format === "cjs" && COMMON_JS,
+      entryPoints: [entry],
+      external: ["node:*"],
       write: false,
       metafile: true,
       bundle: true,
-      format: "esm",
+      format,
       target: "es2022",
       logLevel: "warning",
     });

@@ -30,7 +30,7 @@ deno task test:all --skipped  only the tests that the last runs skipped; fails i
 const FORMAT: Job = { name: "format", args: ["fmt", "--check"] };
 const TYPES: Job = {
   name: "types",
-  args: ["check", "--quiet", "main.ts", "src", "tests", "tools", "bench", "examples"],
+  args: ["check", "--quiet", "main.ts", "src", "tests", "tools", "bench", "examples/*.ts"],
 };
 /** Given paths that span the workspace, Deno would leave out its rules for packages. */
 const LINT: Job = { name: "lint", args: ["lint", "--quiet"] };

@@ -83,6 +83,8 @@ export function importFaults(imports: Import[], layers: Layer[] = LAYERS): strin
         : [`${from} imports ${to}: only main.ts may import from outside of a folder`];
     }
     if (source === target) return [];
+    // The library exports less of a folder than other folders may use.
+    if (from === "src/mod.ts" && to === `src/${target}/public.ts`) return [];
     if (to !== `src/${target}/mod.ts`) {
       return [`${from} imports ${to}: import src/${target}/mod.ts, the public face of that folder`];
     }

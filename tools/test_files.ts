@@ -13,6 +13,7 @@ const END_TO_END = "tests/e2e/";
 export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/e2e/install_test.ts": 130,
   "tests/e2e/manual_test.ts": 130,
+  "tests/e2e/runtimes_test.ts": 130,
   "tests/e2e/abuse_test.ts": 120,
   "tests/e2e/browser_test.ts": 110,
   "tests/e2e/page_test.ts": 110,

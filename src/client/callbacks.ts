@@ -1,5 +1,7 @@
 /** Calls the program from background work, which must outlast the program's mistakes. */
 
+import { isError } from "./runtime.ts";
+
 /** The default for failures that no call could throw. */
 export function warnOnConsole({ message }: { readonly message: string }): void {
   // deno-lint-ignore keva/no-ambient -- The programs that use the client have no ports.
@@ -14,6 +16,6 @@ export async function notify(
   try {
     await callback();
   } catch (error) {
-    onFailure(error instanceof Error ? error : new Error(String(error)));
+    onFailure(isError(error) ? error : new Error(String(error)));
   }
 }

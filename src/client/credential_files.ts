@@ -26,21 +26,25 @@ export function credentialsInFiles(files: CredentialFiles): CredentialSource {
     );
     if (ca === undefined && cert === undefined) return { token };
     const text = [ca, cert, key].join();
-    if (last?.text !== text) last = { text, tls: checkedTls({ ca, cert, key }, files) };
+    if (last?.text !== text) last = { text, tls: await checkedTls({ ca, cert, key }, files) };
     return { token, ...last.tls };
   };
 }
 
 async function readText(path: string | undefined): Promise<string | undefined> {
   if (path === undefined) return undefined;
-  const text = (await builtIn("node:fs/promises").readFile(path, "utf8")).trim();
+  const { readFile } = await builtIn("node:fs/promises");
+  const text = (await readFile(path, "utf8")).trim();
   if (text === "") throw new Error(`${path} is empty`);
   return text;
 }
 
-function checkedTls(texts: TlsTexts, { caFile, certFile, keyFile }: CredentialFiles): Credentials {
+async function checkedTls(
+  texts: TlsTexts,
+  { caFile, certFile, keyFile }: CredentialFiles,
+): Promise<Credentials> {
   const { ca, cert, key = "" } = texts;
-  const { X509Certificate, createPublicKey } = builtIn("node:crypto");
+  const { X509Certificate, createPublicKey } = await builtIn("node:crypto");
   const parse = (pem: string) =>
     (pem.match(CERTIFICATE) ?? [pem]).map((block) => new X509Certificate(block));
   if (ca !== undefined) naming(caFile, () => parse(ca));
@@ -53,7 +57,7 @@ function checkedTls(texts: TlsTexts, { caFile, certFile, keyFile }: CredentialFi
       if (derived !== certified) throw new Error("the key is not that of the certificate");
     });
   }
-  return { fetch: fetchWithTls(texts), subject: own?.subject };
+  return { fetch: await fetchWithTls(texts), subject: own?.subject };
 }
 
 function naming<T>(path: string | undefined, parse: () => T): T {

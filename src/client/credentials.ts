@@ -8,6 +8,7 @@
 
 import { unlessAborted } from "../base/mod.ts";
 import { KevaError } from "./error.ts";
+import { isError } from "./runtime.ts";
 import { validateHeaderValues } from "./sendable.ts";
 
 export type Credentials = {
@@ -93,7 +94,7 @@ export class CredentialStore {
   /** Adds to the refusal of outdated credentials why there are no newer ones. */
   explain(refusal: KevaError): KevaError {
     const cause = this.#failure;
-    if (!(cause instanceof Error)) return refusal;
+    if (!isError(cause)) return refusal;
     const { code, effect, status, message, certificateFault } = refusal;
     const next = `Make the new credentials readable: ${cause.message}`;
     return new KevaError({ code, effect, status, message, next, certificateFault, cause });
@@ -107,7 +108,7 @@ export class CredentialStore {
     throw new KevaError({
       code: "credentialsUnreadable",
       effect: "none",
-      message: `cannot read the credentials: ${cause instanceof Error ? cause.message : cause}`,
+      message: `cannot read the credentials: ${isError(cause) ? cause.message : cause}`,
       next: "Check the files of the token and the certificates.",
       cause,
     });

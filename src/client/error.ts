@@ -24,6 +24,8 @@ export type KevaErrorDetails = {
   readonly cause?: unknown;
 };
 
+const BRAND = Symbol.for("keva.KevaError");
+
 /**
  * A call that failed. `code` comes from the node (`noLeader`, `valueTooLarge`, …) or from the
  * client: `unreachable`, `tlsFailed`, `connectionLost`, `timeout`, `aborted`, `notKeva`, `notJson`,
@@ -40,6 +42,17 @@ export class KevaError extends Error {
   readonly leader: string | undefined;
   /** @internal With `tlsFailed`: what is wrong with the certificate of the node. */
   declare readonly certificateFault?: CertificateFault;
+
+  // A program may load this class several times: by `import` and `require`, and from both packages.
+  static {
+    Object.defineProperty(this.prototype, BRAND, { value: true });
+    Object.defineProperty(this, Symbol.hasInstance, {
+      value(this: unknown, value: unknown): boolean {
+        if (this === KevaError) return BRAND in Object(value);
+        return Function.prototype[Symbol.hasInstance].call(this, value);
+      },
+    });
+  }
 
   constructor(details: KevaErrorDetails) {
     super(details.message, details.cause === undefined ? {} : { cause: details.cause });

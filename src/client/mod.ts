@@ -10,12 +10,6 @@
  * May import: base; wire types.
  */
 
-export { type Fetch, KevaClient, type KevaClientOptions } from "./client.ts";
-export { connect, type ConnectOptions } from "./connect.ts";
-export type { Credentials } from "./credentials.ts";
-export { type Effect, isLockedOut, KevaError } from "./error.ts";
-export { type Endpoint, parseEndpoint, parseEndpoints, PORT_STANDARD, urlOf } from "./endpoint.ts";
-/** @internal For the command line. */
+export * from "./public.ts";
+export { isLockedOut } from "./error.ts";
 export { HeldRevert, type ValueKeeper } from "./held_revert.ts";
-export { keyTarget } from "./key_target.ts";
-export type * from "./types.ts";

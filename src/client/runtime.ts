@@ -1,6 +1,6 @@
 /**
- * What the client takes from Node or Deno to use credentials in files. It is looked up only then,
- * and not imported, so that the same bundle works in browsers.
+ * What differs between Node, Deno and Bun. Their modules are loaded only for credentials in files, so
+ * that the same bundle works in browsers.
  */
 
 // deno-lint-ignore-file keva/no-ambient -- The programs that use the client have no ports.
@@ -16,6 +16,7 @@ type Runtime = {
     readonly env?: Record<string, string | undefined>;
     getBuiltinModule?(name: string): unknown;
   };
+  readonly Bun?: unknown;
   readonly Deno?: { createHttpClient(options: object): unknown };
 };
 
@@ -31,13 +32,24 @@ export function variable(name: string): string | undefined {
   return (globalThis as Runtime).process?.env?.[name]?.trim() || undefined;
 }
 
-export function builtIn<Name extends keyof Modules>(name: Name): Modules[Name] {
-  const module = (globalThis as Runtime).process?.getBuiltinModule?.(name);
-  if (module === undefined) throw new Error("files need Node 20.16, 22.3 or later, or Deno");
-  return module as Modules[Name];
+export function isBun(): boolean {
+  return (globalThis as Runtime).Bun !== undefined;
 }
 
-export function fetchWithTls({ ca, cert, key }: TlsTexts): typeof fetch {
+/** Jest runs a program in another realm, where the errors of Node are no instances of `Error`. */
+export function isError(value: unknown): value is Error {
+  return value instanceof Error || Object.prototype.toString.call(value) === "[object Error]";
+}
+
+export async function builtIn<Name extends keyof Modules>(name: Name): Promise<Modules[Name]> {
+  const host = (globalThis as Runtime).process;
+  if (host === undefined) throw new Error("files need Node, Deno or Bun");
+  // Node has this function from 20.16 and 22.3 on.
+  return host.getBuiltinModule?.(name) as Modules[Name] | undefined ??
+    await import(/* webpackIgnore: true */ /* @vite-ignore */ name);
+}
+
+export async function fetchWithTls({ ca, cert, key }: TlsTexts): Promise<typeof fetch> {
   const caCerts = ca === undefined ? [] : [ca];
   const client = (globalThis as Runtime).Deno?.createHttpClient({
     caCerts,
@@ -45,14 +57,14 @@ export function fetchWithTls({ ca, cert, key }: TlsTexts): typeof fetch {
     key,
     poolIdleTimeout: IDLE_MS_MAX,
   });
-  if (client === undefined) return httpsFetch({ ca, cert, key });
-  const settings: object = { client };
+  if (client === undefined && !isBun()) return await httpsFetch({ ca, cert, key });
+  const settings: object = isBun() ? { tls: { ca, cert, key } } : { client };
   return (input, init) => fetch(input, { ...init, ...settings });
 }
 
 /** As much of `fetch` as the client uses, because that of Node takes no TLS settings. */
-function httpsFetch(tls: TlsTexts): typeof fetch {
-  const { Agent, request } = builtIn("node:https");
+async function httpsFetch(tls: TlsTexts): Promise<typeof fetch> {
+  const { Agent, request } = await builtIn("node:https");
   const agent = new Agent({ ...tls, keepAlive: true, timeout: IDLE_MS_MAX, maxCachedSessions: 0 });
   return async (input, init = {}) => {
     const url = String(input);

@@ -2,12 +2,15 @@
 
 import { type Endpoint, endpointText } from "./endpoint.ts";
 import type { CertificateFault } from "./error.ts";
+import { isError } from "./runtime.ts";
 
 type Explanation = {
   readonly message: string;
   readonly next: string;
   readonly certificateFault?: CertificateFault;
 };
+
+export type FetchError = { code?: unknown; cause?: { code?: unknown; message?: unknown } };
 
 export type TlsFailure = Explanation & {
   /** Whether TLS failed before any part of the request was sent. */
@@ -64,26 +67,27 @@ const CONNECTING = /client error \(Connect\)/;
  * Errors that mean a plain HTTP request got a TLS answer. That answer could be forged, but so could
  * any other without encryption.
  */
-const NO_HTTP = /invalid HTTP version parsed|HPE_INVALID_CONSTANT/;
+const NO_HTTP = /invalid HTTP version parsed|HPE_INVALID_CONSTANT|Malformed_HTTP_Response/;
 
 /**
  * All that `fetch` says about a failure. Deno 2.7 says it in the message, Deno 2.9 in the message
- * of the cause, and Node in the code of the cause.
+ * of the cause, Node in the code of the cause, and Bun in the code. Empty for any other error.
  */
-export function fetchErrorText(failure: TypeError): string {
-  const { cause } = failure as { cause?: { code?: unknown; message?: unknown } };
-  return `${failure.message} ${cause?.code ?? cause?.message ?? ""}`;
+export function fetchErrorText(failure: unknown): string {
+  if (!isError(failure)) return "";
+  const { code, cause } = failure as FetchError;
+  // Bun 1.3 throws a plain `Error`.
+  if (failure.name !== "TypeError" && !("errno" in failure)) return "";
+  return `${failure.message} ${code ?? cause?.code ?? cause?.message ?? ""}`;
 }
 
 /** Whether `fetch` could not connect because the other side hung up in the TLS handshake. */
 export function isHandshakeCut(error: unknown): boolean {
-  return error instanceof TypeError &&
-    /handshake eof|reset by peer|ECONNRESET/.test(fetchErrorText(error));
+  return /handshake eof|reset by peer|ECONNRESET/.test(fetchErrorText(error));
 }
 
 /** Explains a failed `fetch`. Returns null if the failure has nothing to do with TLS. */
 export function tlsFailure(endpoint: Endpoint, failure: unknown): TlsFailure | null {
-  if (!(failure instanceof TypeError)) return null;
   const text = fetchErrorText(failure);
   const where = endpointText(endpoint);
   if (endpoint.scheme === "http") {
@@ -96,6 +100,11 @@ export function tlsFailure(endpoint: Endpoint, failure: unknown): TlsFailure | n
     const next =
       `Write http://${where} if the node has no TLS; otherwise check what answers there.`;
     return { message, next, isBefore: CONNECTING.test(text) };
+  }
+  // Bun does not say why.
+  if (text.includes("EPROTO: The TLS handshake failed")) {
+    const next = "Check that the node has TLS, and that it accepts the client certificate.";
+    return { message: `the TLS handshake with ${where} failed`, next, isBefore: false };
   }
   const explanation = FAILURES.find(([reported]) => reported.test(text))?.[1](where);
   return explanation === undefined ? null : { ...explanation, isBefore: true };

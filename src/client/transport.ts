@@ -26,9 +26,11 @@ import type { EndpointSelector } from "./node_order.ts";
 import { OverdueAttempts } from "./overdue_attempts.ts";
 import { OwnCluster } from "./own_cluster.ts";
 import { moreSpecific, RoundFailures } from "./round_failures.ts";
+import { isBun } from "./runtime.ts";
 import { validateHeaderValues } from "./sendable.ts";
 import {
   clientCertificateHint,
+  type FetchError,
   fetchErrorText,
   isHandshakeCut,
   tlsFailure,
@@ -109,6 +111,7 @@ type Call<T> = {
   readonly request: Request;
   readonly receive: Receive<T>;
   readonly effects: EffectTracker;
+  readonly isStream?: boolean;
   readonly overdue?: OverdueAttempts<T> | undefined;
 };
 
@@ -183,7 +186,7 @@ export class Transport {
     };
     try {
       return await this.#rounds(
-        { request, receive, effects: new EffectTracker(request) },
+        { request, receive, effects: new EffectTracker(request), isStream: true },
         deadline,
       );
     } catch (error) {
@@ -340,12 +343,16 @@ export class Transport {
     const isProbe = request.isPublic && !this.cluster.isGiven(url);
     const headers = fieldsOf(request, isProbe ? {} : credentials);
     validateHeaderValues(headers);
-    const isKept = mayHaveOpenConnection(call, endpoint);
+    // Bun repeats a request if a reused connection breaks, 1.3 even in the middle of the answer. A
+    // write could happen twice, and a watch would get its events again.
+    const needsNewConnection = isBun() && (!mayRepeat(request) || sending.isStream === true);
+    const isKept = !needsNewConnection && mayHaveOpenConnection(call, endpoint);
     const exchange = async (signal: AbortSignal): Promise<T | KevaError> => {
       const response = await this.cluster.confine(call)(url, {
         method: request.method,
         headers,
         redirect: "error",
+        ...needsNewConnection && { keepalive: false },
         signal,
         ...request.body === undefined ? {} : { body: request.body as BodyInit },
       });
@@ -485,8 +492,15 @@ async function wholeAnswer(
   { attempt, signal }: Reading,
 ): Promise<Answer> {
   const body = new Uint8Array(await unlessAborted(response.arrayBuffer(), signal));
+  if (isBun() && isSpliced(response, body)) throw new Error("the answer broke off and began again");
   attempt.clear();
   return { endpoint, response, body };
+}
+
+/** When Bun 1.3 repeats a request, it appends the second answer to what it has of the first. */
+function isSpliced({ headers }: Response, body: Uint8Array): boolean {
+  const length = headers.has("content-encoding") ? null : headers.get("content-length");
+  return length !== null && body.length > Number(length);
 }
 
 function begin(request: Request): Deadline {
@@ -567,13 +581,16 @@ function mayTryNext(failure: KevaError, request: Request): boolean {
 }
 
 /**
- * Whether `fetch` failed to connect. `certain`: nothing was sent. `last`: Deno may have sent the
- * request on a keep-alive connection first. Null: unknown, which is always the case in browsers.
+ * Whether `fetch` failed to connect. `certain`: nothing was sent. `last`: Deno or Bun may have sent
+ * the request on a keep-alive connection first. Null: unknown, which is always the case in browsers.
  */
 function refusalOf(error: unknown): "certain" | "last" | null {
-  if (!(error instanceof TypeError)) return null;
-  if (/client error \(Connect\)/.test(fetchErrorText(error))) return "last";
-  const { cause } = error as { cause?: { code?: unknown; message?: unknown } };
+  const text = fetchErrorText(error);
+  if (text === "") return null;
+  const { code, cause } = error as FetchError;
+  if (/client error \(Connect\)/.test(text) || NEVER_CONNECTED.includes(String(code))) {
+    return "last";
+  }
   if (cause?.message === "bad port") return "certain"; // a port that `fetch` refuses
   if (/before secure TLS connection was established/.test(String(cause?.message))) return "certain";
   return NEVER_CONNECTED.includes(String(cause?.code ?? "")) ? "certain" : null;
@@ -585,4 +602,7 @@ const NEVER_CONNECTED = [
   "EHOSTUNREACH",
   "ENETUNREACH",
   "EAI_AGAIN",
+  // The names of Bun 1.3.
+  "ConnectionRefused",
+  "FailedToOpenSocket",
 ];

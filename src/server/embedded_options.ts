@@ -55,11 +55,7 @@ export function embeddedOptions(options: OpenOptions): KevaNodeOptions {
     const config = configFromText(text, { identity: ALONE.identity, workingDirectory: directory });
     const inside = new MemoryNetwork(ports.clock).at(ALONE.address);
     // A single node has no peers, so its peer port is in memory. Only the client port is real.
-    const listen: Network["listen"] = (address, accept) =>
-      address.port === ALONE.peerPort
-        ? inside.listen(address, accept)
-        : ports.network.listen(address, accept);
-    const network = { ...inside, listen };
+    const network = withRealPort(inside, { real: ports.network, port });
     return { config, ports: { ...ports, network }, log, http: port !== undefined };
   }
   const { identity, directory, http = true } = options;
@@ -69,6 +65,17 @@ export function embeddedOptions(options: OpenOptions): KevaNodeOptions {
   }
   for (const warning of securityWarnings(config)) log.warn(warning);
   return { config, ports, log, http };
+}
+
+/** A network in memory, except for the listener on one port. */
+export function withRealPort(
+  inside: Network,
+  { real, port }: { real: Network; port: number | undefined },
+): Network {
+  return {
+    ...inside,
+    listen: (address, accept) => (address.port === port ? real : inside).listen(address, accept),
+  };
 }
 
 type ListedNode = typeof ALONE;

@@ -1,8 +1,8 @@
-/** A cluster for tests. Its nodes are real; its disks and its network are in memory. */
+/** A cluster for tests. Its nodes are real; its disks and the links between them are in memory. */
 
-import { type Log, sleep } from "../base/mod.ts";
+import { type Connection, type Log, type Network, sleep } from "../base/mod.ts";
 import { KevaClient } from "../client/mod.ts";
-import { configFromText, configText, silentLog } from "./embedded_options.ts";
+import { configFromText, configText, silentLog, withRealPort } from "./embedded_options.ts";
 import { KevaNode } from "./keva_node.ts";
 import { MemoryDisk, MemoryNetwork } from "../memory/mod.ts";
 import { realPorts } from "../platform/mod.ts";
@@ -10,12 +10,18 @@ import { realPorts } from "../platform/mod.ts";
 export type TestClusterOptions = {
   /** Absent: nothing is logged. */
   readonly log?: Log;
+  /** Serve HTTP on free ports of 127.0.0.1, for `connect()` and other processes. */
+  readonly http?: boolean;
 };
+
+type ReservedPort = { readonly port: number; release(): void };
 
 /** Small segments, so that tests with many writes do not fill the memory with old log entries. */
 const SETTINGS = "insecure = true\n[storage]\nsegment_bytes = 1048576\nsnapshot_bytes = 4194304\n";
 const PEER_PORT = 1;
 const USER_PORT = 2;
+const LOOPBACK = "127.0.0.1";
+const DIAL_TIMEOUT_MS = 30_000;
 /** How often `leader()` checks whether a leader was elected. */
 const LOOK_INTERVAL_MS = 5;
 
@@ -27,8 +33,19 @@ export async function createTestCluster(
   count = 3,
   options: TestClusterOptions = {},
 ): Promise<TestCluster> {
-  const cluster = new TestCluster(count, options.log ?? silentLog);
-  await Promise.all(cluster.names.map((name) => cluster.start(name)));
+  if (!(count >= 1)) {
+    throw new Error("a test cluster needs the number of its nodes, as in createTestCluster(3)");
+  }
+  const reserved = await Promise.all(
+    Array.from({ length: options.http ? count : 0 }, () => reservePort(realPorts().network)),
+  );
+  const cluster = new TestCluster(count, { log: options.log ?? silentLog, reserved });
+  const starts = await Promise.allSettled(cluster.names.map((name) => cluster.start(name)));
+  const failed = starts.find((start) => start.status === "rejected");
+  if (failed !== undefined) {
+    await cluster.close();
+    throw failed.reason;
+  }
   await cluster.leader();
   return cluster;
 }
@@ -36,6 +53,10 @@ export async function createTestCluster(
 export class TestCluster {
   /** The names of all nodes, including stopped ones. */
   readonly names: readonly string[];
+  /** With `http`, the URLs of the nodes, in the order of `names`. */
+  readonly endpoints: readonly string[];
+  readonly #reserved: readonly ReservedPort[];
+  readonly #clients: KevaClient[] = [];
   readonly #ports = realPorts();
   readonly #network = new MemoryNetwork(this.#ports.clock);
   readonly #disks: ReadonlyMap<string, MemoryDisk>;
@@ -43,15 +64,16 @@ export class TestCluster {
   readonly #config: string;
   readonly #log: Log;
 
-  constructor(count: number, log: Log) {
+  constructor(count: number, { log, reserved }: { log: Log; reserved: readonly ReservedPort[] }) {
+    this.#reserved = reserved;
+    this.endpoints = reserved.map(({ port }) => `http://${LOOPBACK}:${port}`);
     this.names = Array.from({ length: count }, (_, i) => `n${i + 1}`);
     this.#disks = new Map(this.names.map((name) => [name, new MemoryDisk(this.#ports.clock)]));
-    const places = this.names.map((name) => ({
-      identity: name,
-      address: name,
-      peerPort: PEER_PORT,
-      userPort: USER_PORT,
-    }));
+    const places = this.names.map((identity, i) =>
+      reserved[i] === undefined
+        ? { identity, address: identity, peerPort: PEER_PORT, userPort: USER_PORT }
+        : { identity, address: LOOPBACK, peerPort: PEER_PORT + i, userPort: reserved[i].port }
+    );
     this.#config = configText(places, SETTINGS);
     this.#log = log;
   }
@@ -65,6 +87,13 @@ export class TestCluster {
 
   /** A client that knows all nodes, and uses another one if a node fails. */
   client(): KevaClient {
+    const { endpoints } = this;
+    const client = endpoints.length > 0 ? new KevaClient({ endpoints }) : this.#directClient();
+    this.#clients.push(client);
+    return client;
+  }
+
+  #directClient(): KevaClient {
     return new KevaClient({
       endpoints: this.names.map((name) => `${name}:${USER_PORT}`),
       fetch: (input, init) => {
@@ -95,12 +124,14 @@ export class TestCluster {
       throw new Error(`${name} ${disk === undefined ? "is no node here" : "runs already"}`);
     }
     const config = configFromText(this.#config, { identity: name, workingDirectory: "/data" });
-    const network = this.#network.at(name);
+    const port = this.#reserved[this.names.indexOf(name)]?.port;
+    const inside = this.#network.at(config.self.address);
+    const network = withRealPort(inside, { real: this.#ports.network, port });
     // Returning memory takes a timer and a worker, which a test runner would report as leaked.
     const process = { ...this.#ports.process, returnMemory: () => {} };
     const ports = { ...this.#ports, disk, network, process };
     const log = this.#log.with({ node: name });
-    const started = await KevaNode.start({ config, ports, log, http: false });
+    const started = await KevaNode.start({ config, ports, log, http: port !== undefined });
     if (!started.ok) throw new Error(started.error.reason);
     this.#running.set(name, started.value);
   }
@@ -112,9 +143,30 @@ export class TestCluster {
     await node.stop();
   }
 
-  /** Stops all nodes. */
+  /** Closes the clients from `client()`, and stops all nodes. */
   async close(): Promise<void> {
+    await Promise.all(this.#clients.splice(0).map((client) => client.close()));
     await Promise.all([...this.#running.keys()].map((name) => this.stop(name)));
+    for (const port of this.#reserved) port.release();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+}
+
+/**
+ * Finds a free port, and keeps a connection to it. The system then gives it to no other test, although
+ * it refuses new connections while its node is stopped.
+ */
+async function reservePort(network: Network): Promise<ReservedPort> {
+  const accepted = Promise.withResolvers<Connection>();
+  const listener = await network.listen({ host: LOOPBACK, port: 0 }, accepted.resolve);
+  try {
+    const ends = [await network.dial(listener.address, DIAL_TIMEOUT_MS), await accepted.promise];
+    return { port: listener.address.port, release: () => ends.forEach((end) => end.close()) };
+  } finally {
+    listener.close();
   }
 }
 

@@ -1,12 +1,17 @@
-/** The program of docs/client.md with credentials in files, on Node and on Deno, with real TLS. */
+/** The program of docs/client.md with credentials in files, on each runtime, with real TLS. */
 
 import assert from "node:assert/strict";
 import { bundleClient } from "../../tools/bundle.ts";
 import { ROOT } from "../../tools/paths.ts";
 import { withSite } from "../cli/secure_site.ts";
 import { codeOf } from "../embedding/support.ts";
+import { areMet } from "../support/needs.ts";
+import { RUNTIMES } from "../support/runtimes.ts";
 import { until } from "../support/wait.ts";
 import { RunningProcess } from "./support/process.ts";
+
+/** runtimes_test.ts reports those that are missing. */
+const runtimes = RUNTIMES.filter(({ needs }) => areMet(...needs));
 
 /** It does not close the client, which must not keep the process alive. */
 const WORK = `
@@ -55,10 +60,9 @@ Deno.test("docs/client.md: a program waits for the cluster, and outlasts its cre
     try {
       await restart(() => {
         for (const file of ["token.mjs", "cert.mjs"]) {
-          programs.push(
-            new RunningProcess("node", { args: [file], cwd, env: {} }),
-            new RunningProcess(Deno.execPath(), { args: ["run", "-A", file], cwd, env: {} }),
-          );
+          for (const { program, run } of runtimes) {
+            programs.push(new RunningProcess(program, { args: [...run, file], cwd, env: {} }));
+          }
         }
         return allSay("waiting for Keva: no node answers");
       });
@@ -79,7 +83,7 @@ Deno.test("docs/client.md: a program waits for the cluster, and outlasts its cre
         assert.equal((await program.end()).code, 0, program.text);
         assert.deepEqual(program.lines.filter((line) => line.startsWith("got")), [
           ...["got synced  null", "got put 1 null", "got put 2 null"],
-          at < 2 ? "got unauthenticated" : "got tlsFailed",
+          at < runtimes.length ? "got unauthenticated" : "got tlsFailed",
         ]);
       }
     } finally {

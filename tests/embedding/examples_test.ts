@@ -22,6 +22,7 @@ const EXAMPLES: Record<string, (directory: string) => { args: string[]; prints: 
 
 Deno.test("every example has a test", () => {
   const names = [...Deno.readDirSync(`${ROOT}/examples`)].map(({ name }) => name)
+    .filter((name) => name !== "shop") // see tests/e2e/runtimes_test.ts
     .filter((name) => name !== "visit_counter.ts"); // see tests/e2e/deno_kv_test.ts
   assert.deepEqual(names.sort(), Object.keys(EXAMPLES).sort());
 });

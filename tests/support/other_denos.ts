@@ -11,7 +11,7 @@ type OtherDeno = {
   installIfMissing(): void;
 };
 
-const CACHE = `${Deno.env.get("XDG_CACHE_HOME") ?? `${homedir()}/.cache`}/keva`;
+export const CACHE = `${Deno.env.get("XDG_CACHE_HOME") ?? `${homedir()}/.cache`}/keva`;
 
 export const OLDEST_DENO = otherDeno("oldest", {
   version: "2.7.14",

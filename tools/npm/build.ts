@@ -3,18 +3,21 @@
  * runs this before it packs the package.
  */
 
-import { bundle, BUNDLE_INPUTS, bundleClient } from "../bundle.ts";
+import { bundle, BUNDLE_INPUTS, CLIENT_ENTRY } from "../bundle.ts";
 import { skipRuntimeTeardown } from "../exit.ts";
 import { fingerprint, restrictUmask, ROOT } from "../paths.ts";
+import { libraryFiles } from "./library.ts";
 
 const OUTPUT = `${ROOT}/dist/npm`;
+const NODE_ENTRY = "tools/npm/node_library.ts";
 const STAMP = `${ROOT}/dist/.npm.stamp`;
 
 /** Writes the command line and the library with the node, both for Deno. */
 async function writePrograms(): Promise<void> {
   for (const [entry, folder] of [["main.ts", "cli"], ["src/mod.ts", "deno"]] as const) {
     await Deno.mkdir(`${OUTPUT}/${folder}`, { recursive: true });
-    for (const [name, code] of await bundle(ROOT, entry)) {
+    const others = folder === "deno" ? ["tools/npm/cluster_host.ts"] : [];
+    for (const [name, code] of await bundle(ROOT, entry, { others })) {
       await Deno.writeFile(`${OUTPUT}/${folder}/${name}`, code);
     }
   }
@@ -26,7 +29,7 @@ async function writeTypes(): Promise<void> {
       .concat("--declaration", "--emitDeclarationOnly", "--allowImportingTsExtensions")
       .concat("--target", "esnext", "--module", "nodenext", "--lib", "esnext,dom,dom.iterable")
       .concat("--strict", "--exactOptionalPropertyTypes", "--types", "node", "--noCheck")
-      .concat("--rootDir", ROOT, "--outDir", `${OUTPUT}/types`, `${ROOT}/src/mod.ts`),
+      .concat("--rootDir", ROOT, "--outDir", `${OUTPUT}/types`, "src/mod.ts", NODE_ENTRY),
     cwd: ROOT,
   }).output();
   if (code !== 0) throw new Error(`Cannot write types: ${new TextDecoder().decode(stdout)}`);
@@ -46,7 +49,11 @@ if (isNeeded) {
   restrictUmask();
   await Deno.remove(OUTPUT, { recursive: true }).catch(() => {});
   await writePrograms();
-  await Deno.writeTextFile(`${OUTPUT}/client.js`, (await bundleClient(ROOT)).code);
   await writeTypes();
+  for (const [name, entry] of [["client", CLIENT_ENTRY], ["node", NODE_ENTRY]] as const) {
+    for (const { path, content } of await libraryFiles(name, entry)) {
+      await Deno.writeTextFile(`${OUTPUT}/${path}`, content);
+    }
+  }
   await Deno.writeTextFile(STAMP, stamp());
 }

@@ -5,10 +5,8 @@
  */
 
 import { spawn } from "node:child_process";
-import { existsSync, readFileSync } from "node:fs";
-import { createRequire } from "node:module";
+import { readFileSync } from "node:fs";
 import { constants } from "node:os";
-import { dirname, join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import {
@@ -18,6 +16,7 @@ import {
   PERMISSIONS,
   variablesFor,
 } from "./deno_options.js";
+import { findDeno } from "./find_deno.js";
 
 const MAIN = fileURLToPath(new URL("../../dist/npm/cli/main.js", import.meta.url));
 
@@ -25,14 +24,6 @@ const MAIN = fileURLToPath(new URL("../../dist/npm/cli/main.js", import.meta.url
 const SIGNALS = ["SIGTERM", "SIGHUP", "SIGINT", "SIGQUIT", "SIGUSR1", "SIGUSR2", "SIGWINCH"];
 
 const NPX_POLL_MS = 500;
-
-/** Finds the program itself, because the script of its package does not forward signals. */
-function findDeno() {
-  const require = createRequire(import.meta.url);
-  const directory = dirname(require.resolve("deno/package.json"));
-  const program = join(directory, process.platform === "win32" ? "deno.exe" : "deno");
-  return existsSync(program) ? program : require("deno/install_api.cjs").runInstall();
-}
 
 function fail(sentence) {
   process.stderr.write(`keva: ${sentence}\n`);
@@ -43,15 +34,7 @@ function denoOrFail() {
   try {
     return findDeno();
   } catch (error) {
-    const machine = `${process.platform} ${process.arch}`;
-    if (error?.code === "MODULE_NOT_FOUND") {
-      return fail(
-        `Deno, which runs Keva, is not installed for ${machine}; install Keva again with its ` +
-          "optional dependencies: npm install --include=optional",
-      );
-    }
-    const [reason] = String(error?.message ?? error).split(". "); // Omits the advice for developers.
-    return fail(`Deno, which runs Keva, does not run on ${machine} here: ${reason}`);
+    return fail(error.message);
   }
 }
 

@@ -1,11 +1,11 @@
 /** The npm packages: `keva`, which has everything and installs Deno, and `keva-client`. */
 
 import { writeFile } from "node:fs/promises";
-import { posix } from "node:path";
 import manifest from "../../package.json" with { type: "json" };
-import { bundleClient, bundleWithPackages } from "../bundle.ts";
+import { bundleClient, bundleWithPackages, CLIENT_ENTRY } from "../bundle.ts";
 import { taskFlags } from "../command_line.ts";
 import { LICENSES, licensesOf } from "../licenses.ts";
+import { libraryFiles } from "../npm/library.ts";
 import { filesUnder, ROOT } from "../paths.ts";
 import { manualFiles, packagedPage } from "./pages.ts";
 import { run } from "./programs.ts";
@@ -15,8 +15,6 @@ import { exampleConfiguration, type File, projectFiles, withStaged } from "./sta
 const USAGE = `deno task pack
 
 Makes the npm packages keva-client and keva, and their SBOMs, in dist/packages.`;
-
-const TYPES = "dist/npm/types/src";
 
 /** Writes both packages and their SBOMs into the directory `output`. */
 export async function writeNpmPackages(output: string): Promise<void> {
@@ -28,17 +26,27 @@ export async function writeNpmPackages(output: string): Promise<void> {
 async function writeClient(output: string): Promise<void> {
   const name = "keva-client";
   const { version, license, type, engines } = manifest;
-  const { code, packages } = await bundleClient(ROOT);
-  const types = "./types/client/mod.d.ts";
+  const { packages } = await bundleClient(ROOT);
   const fields = {
     name,
     version,
     private: manifest.private,
-    description: "The client for Keva, a distributed key-value store: for Node, Deno and browsers.",
+    description:
+      "The client for Keva, a distributed key-value store: for Node, Deno, Bun and browsers.",
     license,
     type,
-    exports: { ".": { types, default: "./client.js" }, "./package.json": "./package.json" },
-    types,
+    exports: {
+      ".": {
+        // Bundlers take this for `require` too.
+        module: "./client.js",
+        require: { types: "./client.d.cts", default: "./client.cjs" },
+        default: { types: "./client.d.ts", default: "./client.js" },
+      },
+      "./package.json": "./package.json",
+    },
+    sideEffects: false,
+    main: "./client.cjs",
+    types: "./client.d.cts",
     engines,
   };
   const path = "docs/client.md";
@@ -47,8 +55,7 @@ async function writeClient(output: string): Promise<void> {
     fields,
     sbom: await sbomFile({ name, type: "library", packages }),
     files: [
-      { path: "client.js", content: code },
-      ...declarationsFor("client/mod.d.ts"),
+      ...await libraryFiles("client", CLIENT_ENTRY),
       {
         path: "README.md",
         content: packagedPage(page, { path, places: new Map([[path, "README.md"]]) }),
@@ -69,26 +76,12 @@ async function writeWhole(output: string): Promise<void> {
     fields,
     sbom: await sbomFile({ name: fields.name, type: "application", packages, dependsOnDeno: true }),
     files: [
-      ...projectFiles("dist/npm", "tools/npm/deno_options.js"),
+      ...projectFiles("dist/npm", "tools/npm/deno_options.js", "tools/npm/find_deno.js"),
       ...projectFiles(fields.bin.keva).map((file) => ({ ...file, isProgram: true })),
       { path: "keva.toml.example", content: exampleConfiguration() },
       ...manualFiles(),
     ],
   });
-}
-
-/** The declarations in `entry`, and those that it imports. */
-function declarationsFor(entry: string): File[] {
-  const paths = new Set([entry]);
-  const files: File[] = [];
-  for (const path of paths) {
-    const content = Deno.readTextFileSync(`${ROOT}/${TYPES}/${path}`);
-    files.push({ path: `types/${path}`, content });
-    for (const [, module] of content.matchAll(/(?:from |import\()"(\.[^"]*)\.ts"/g)) {
-      paths.add(posix.join(posix.dirname(path), `${module}.d.ts`));
-    }
-  }
-  return files;
 }
 
 type Package = {
@@ -98,9 +91,11 @@ type Package = {
 };
 
 async function pack(output: string, { fields, sbom, files }: Package): Promise<void> {
-  const described = { path: "package.json", content: `${JSON.stringify(fields, null, 2)}\n` };
+  const all = [sbom, ...projectFiles("LICENSE"), ...files];
+  // The list tells linters of packages that the test among the examples is there on purpose.
+  const listed = { ...fields, files: [...new Set(all.map(({ path }) => path.split("/")[0]))] };
   await withStaged(
-    [described, sbom, ...projectFiles("LICENSE"), ...files],
+    [{ path: "package.json", content: `${JSON.stringify(listed, null, 2)}\n` }, ...all],
     ({ directory: cwd }) =>
       run("npm", { args: ["pack", "--silent", "--pack-destination", output], cwd }),
   );
