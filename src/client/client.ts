@@ -273,7 +273,9 @@ export class KevaClient {
     const item = await this.get(key, options);
     if (item === null) return null;
     try {
-      return { ...item, value: item.json<T>() };
+      // Unlike `json()`, this gives no bigint, which its callers do not expect.
+      const value = JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(item.value)) as T;
+      return { ...item, value };
     } catch (cause) {
       throw notJson("the value under this key is not JSON", "Read it with get().", cause);
     }

@@ -43,7 +43,6 @@ export async function withSite(
   const directory = await Deno.makeTempDir({ prefix: "keva-ca-" });
   const [peer, user] = freePorts(2);
   const text = `[tls]\nauthority = "cluster"\n${hasClientCa ? 'client_ca = "theirs.pem"' : ""}\n` +
-    `[storage]\nquota_bytes = 100000000\n` +
     `[access]\nclients = "authenticated"\n[[node]]\nidentity = "a"\naddress = "127.0.0.1"\n` +
     `keva_port = ${peer}\nuser_port = ${user}\nwait_time = 0.2\n`;
   await Deno.writeTextFile(`${directory}/keva.toml`, text);

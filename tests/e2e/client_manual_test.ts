@@ -9,6 +9,7 @@ import { output } from "./support/process.ts";
 
 const HEAD = `import { z } from "zod";
 import { connect } from "${ROOT}/src/client/mod.ts";
+import { until } from "../support/wait.ts";
 const [schema, url] = [z.object({}), "here"];
 const resize = (pool: number) => pool;
 const migrate = (signal: AbortSignal, token: number) => console.log(!signal.aborted && token > 0);`;
@@ -58,8 +59,10 @@ Deno.test(
       });
       assert.deepEqual((await shop.live("shop/web")).value, {});
       await assert.rejects(shop.live("other/"), { status: 403 });
-      // An import needs to know the quota of the whole cluster too.
-      assert.equal((await shop.historyRoom({ prefix: "shop/" })).quotas?.length, 1);
+      // An import needs the quota of the whole cluster too, which is stored once there is some data.
+      for (let at = 0; at < 17; at++) await shop.put(`shop/large/${at}`, new Uint8Array(2 ** 20));
+      await until("the quota is known", async () =>
+        (await shop.historyRoom({ prefix: "shop/" })).quotas?.length === 1);
       assert.deepEqual((await shop.historyRoom({ prefix: "other/" })).quotas, []);
     }),
 );

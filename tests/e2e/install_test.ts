@@ -199,11 +199,11 @@ class User {
   /** Runs the first program of docs/client.md under Node, and checks its types. */
   async runClient(packageName: string, endpoint: string): Promise<void> {
     const [printed = ""] = codeOf("docs/client.md", "ts");
-    const program = printed.replace(/endpoints: \[.*\]/, `endpoints: ["${endpoint}"]`)
+    const program = printed.replace("connect()", `connect("${endpoint}")`)
       .replace(/from "keva(-client)?"/, `from "${packageName}"`);
     assert.ok(program.includes(endpoint) && program.includes(`from "${packageName}"`));
-    await Deno.writeTextFile(`${this.folder}/client.mjs`, `${program}\nconsole.log(item.value);`);
-    assert.match(await this.run("node", "client.mjs"), /^Uint8Array\(5\)/);
+    await Deno.writeTextFile(`${this.folder}/client.mjs`, program);
+    assert.match(await this.run("node", "client.mjs"), /^hello\n/);
 
     // The added mistake shows that the package has types.
     await Deno.writeTextFile(`${this.folder}/client.mts`, `${program}\nitem?.value.nothing;`);
