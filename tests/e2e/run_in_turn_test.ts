@@ -87,3 +87,23 @@ clusterTest("a program that is not ready in time has failed", { nodes: 1 }, asyn
   assert.equal((await process.end()).signal, "SIGTERM");
   assert.deepEqual(await Array.fromAsync(t.client.list({ prefix: "turns/" })), []);
 });
+
+clusterTest("deleting a wrong override is a correction", { nodes: 1 }, async ({ cluster }) => {
+  await cluster.start();
+  await using t = setting(cluster);
+  await t.client.put("a/A", "1");
+  const process = t.keva([
+    ..."run a/ b/ --one-at-a-time turns --settle 0".split(" "),
+    "--ready",
+    "test -e x",
+    "--",
+    "sh",
+    "-c",
+    SCRIPT,
+  ], { ME: "x" });
+  await process.line(/is ready/);
+  await t.client.put("b/A", "wrong");
+  await process.line(/ended with 3/);
+  await t.client.delete("b/A");
+  await until("the former value", () => starts(process).at(-1) === "start 1");
+});

@@ -46,7 +46,17 @@ runTest(
   async (t, directory) => {
     const script = `(${WAIT}; echo finished) &
     trap 'echo stopping; wait; trap - TERM; kill $$' TERM; echo start; wait`;
-    const process = t.keva(["run", "--register", "me=x", "--", "sh", "-c", script]);
+    const process = t.keva([
+      "run",
+      "--register",
+      "me=x",
+      "--grace",
+      "600",
+      "--",
+      "sh",
+      "-c",
+      script,
+    ]);
     await process.line(/start/);
     process.signal("SIGTERM");
     await process.line(/stopping/);
@@ -112,4 +122,49 @@ runTest("as process 1, keva run passes on signals and reaps zombies", [
   }
   Deno.writeTextFileSync(`${directory}/over`, "");
   assert.equal((await process.end()).code, 7);
+});
+
+runTest(
+  "the command of a script with a trap gets SIGTERM, and no variable for a lock",
+  [],
+  async (t) => {
+    const lock = await t.client.lock("a/job");
+    const script = `trap 'echo cleanup' TERM; env; sh -c 'echo start; ${WAIT}'; :`;
+    const process = t.keva(["run", "a/", "--grace", "1", "--", "sh", "-c", script]);
+    await process.line(/^start/);
+    await lock.release();
+    process.signal("SIGTERM");
+    await process.line(/cleanup/);
+    assert.doesNotMatch(process.text, /^JOB_/m);
+  },
+);
+
+runTest("SIGHUP during a restart does not end the service", [], async (t, directory) => {
+  const process = t.keva([
+    "run",
+    "a/",
+    "--restart",
+    "--grace",
+    "600",
+    "--",
+    "sh",
+    "-c",
+    `echo is $A; trap : HUP; ${REPORTER}`,
+  ]);
+  await process.line(/start/);
+  await t.client.put("a/A", "2");
+  await process.line(/got TERM/);
+  for (const name of ["SIGHUP", "SIGUSR2"] as const) process.signal(name);
+  await process.line(/got USR2/);
+  Deno.writeTextFileSync(`${directory}/over`, "");
+  await process.line(/is 2/);
+});
+
+runTest("keva lock sends one SIGTERM to a program whose wrapper ends first", [], async (t) => {
+  const wrapper = 'trap "sleep 0.3; exit" TERM; sh -c "$0" & wait';
+  const process = t.keva(["lock", "job", "--grace", "2", "--", "sh", "-c", wrapper, REPORTER]);
+  await process.line(/start/);
+  process.signal("SIGTERM");
+  await process.end();
+  assert.deepEqual(process.text.match(/got \w+/g), ["got TERM"]);
 });

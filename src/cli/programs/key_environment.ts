@@ -1,6 +1,6 @@
 /** The variables that the keys under some prefixes give, now and after changes. */
 
-import { bytesText, CommandError, EMPTY, limits, printedKey } from "../../base/mod.ts";
+import { bytesText, CommandError, EMPTY, isLockKey, limits, printedKey } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { warn } from "../io/messages.ts";
@@ -18,6 +18,8 @@ export type Reading = {
   readonly variables: Variables;
   /** The latest revision that is known to give them, and so the last to leave the history. */
   revision: number;
+  /** Whether each prefix has keys. */
+  readonly hasKeys: readonly boolean[];
 };
 
 export type KeyEnvironmentOptions = VariableOptions & {
@@ -32,7 +34,7 @@ export class KeyEnvironment {
   readonly #options: KeyEnvironmentOptions;
   /** The warnings of the last read, which are not repeated. */
   #warnings = new Set<string>();
-  /** Whether each prefix had keys when the variables were last read. */
+  /** Whether each prefix had keys in the last variables that were accepted. */
   #hadKeys: readonly boolean[] = [];
   #latest: Variables = new Map();
   #revision = 0;
@@ -67,9 +69,13 @@ export class KeyEnvironment {
       throw new CommandError(`${empty.join("\n")}; check the prefix and the token`);
     }
     const { variables, warnings } = keyVariables(all, this.#options);
-    this.#hadKeys = all.map(({ items }) => items.length > 0);
     this.#warnOnce([...empty, ...warnings]);
-    return { variables, revision };
+    return { variables, revision, hasKeys: all.map(({ items }) => items.length > 0) };
+  }
+
+  /** From now on, a read fails if one of the prefixes of this reading has lost all its keys. */
+  accept({ hasKeys }: Reading): void {
+    this.#hadKeys = hasKeys;
   }
 
   /** Resolves with the new variables once a batch of changes has made them differ from `current`. */
@@ -94,8 +100,11 @@ export class KeyEnvironment {
     const { client, isOwn } = this.#options;
     const items = [];
     let bytes = 0;
-    for await (const { key, value = EMPTY } of client.list({ prefix, values: true, ...options })) {
-      if (!isOwn(key)) items.push({ key, value });
+    for await (
+      const { key, value = EMPTY, lease } of client.list({ prefix, values: true, ...options })
+    ) {
+      // A program that takes a lock under its prefix would otherwise restart itself.
+      if (!isOwn(key) && !isLockKey(key, lease)) items.push({ key, value });
       bytes += key.length + value.length;
       if (bytes <= limits.configurationBytesMax) continue;
       const most = bytesText(limits.configurationBytesMax);

@@ -28,6 +28,7 @@ export async function restartAtOnce(
   { supervisor, environment, first, signal }: Options,
 ): Promise<never> {
   for (let good = first;;) {
+    environment.accept(good);
     await supervisor.start(good.variables);
     const next = await environment.changedFrom(good, signal);
     printRestart(context, { good, next });
@@ -78,6 +79,7 @@ export class RestartsInTurn {
       return await this.#persist(() => group.reportFailure(signal));
     }
     this.#good = reading;
+    this.#options.environment.accept(reading);
     await registration?.resume(signal);
     await this.#persist(() => group.reportReady(reading, signal));
     printNotice(this.#context, "the program is ready");

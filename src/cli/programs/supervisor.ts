@@ -44,6 +44,7 @@ export class Supervisor {
   /** Aborted once no program may start any more. If none runs, the reason is the name of a signal. */
   readonly #ending = new AbortController();
   #run: Run | undefined;
+  #hasRun = false;
   #comeback: Timer | undefined;
 
   constructor(context: Context, options: SupervisorOptions) {
@@ -118,6 +119,7 @@ export class Supervisor {
       program.setDeadline(limits.ttlMsMax);
       const started = program.start(Object.fromEntries(variables));
       if (!started.ok) throw cannotRunError(command, started.error);
+      this.#hasRun = true;
       return this.#run = { program, exit: started.value };
     } catch (error) {
       await program.stop();
@@ -134,6 +136,9 @@ export class Supervisor {
   #signalled(name: SignalName): void {
     if (name === "SIGHUP" && this.#context.ignoresHangUp) return;
     const run = this.#run;
+    // Without a terminal it asks for a reload, which the restart does anyway.
+    const isRestarting = this.#hasRun && (run === undefined || run.isStopping);
+    if (name === "SIGHUP" && isRestarting && !this.#context.stdin.isTerminal) return;
     if (!(name === "SIGTERM" && run?.isStopping)) run?.program.passOn(name);
     if (name !== "SIGTERM" && !ENDING_SIGNALS.includes(name)) return;
     if (name === "SIGTERM" || run === undefined || run.isStopping) {

@@ -22,6 +22,7 @@ import { eachLine } from "./process.ts";
 import {
   Descendants,
   hasLeftGroup,
+  isShell,
   MARK_VARIABLE,
   newMark,
   ProcessTree,
@@ -104,6 +105,7 @@ class Program implements GuardedProgram {
   #deadline = new Countdown(0);
   #stopped: Promise<void> | undefined;
   #status: Deno.CommandStatus | undefined;
+  #shellTimer: ReturnType<typeof setTimeout> | undefined;
   #passing: Promise<void> | undefined;
   /** Which of its processes have got SIGTERM. */
   #terminated: "main" | "all" | undefined;
@@ -142,6 +144,7 @@ class Program implements GuardedProgram {
   }
 
   async signal(name: SignalName | "SIGKILL"): Promise<readonly number[]> {
+    if (name === "SIGTERM") this.#terminated = "all";
     return (await this.#processes?.signal(name))?.refusedBy ?? [];
   }
 
@@ -162,6 +165,13 @@ class Program implements GuardedProgram {
     if (hasGotIt) return;
     if (isForAll) await this.signal(name);
     else this.#signalMain(name);
+    if (name === "SIGTERM") this.#passShellAfter(this.#options.graceMs);
+  }
+
+  /** A shell script with a trap handles SIGTERM only after its command, which would never get it. */
+  #passShellAfter(ms: number): void {
+    if (this.#terminated === "all" || !isShell(this.#pid as number)) return;
+    this.#shellTimer ??= setTimeout(() => void this.signal("SIGTERM"), ms);
   }
 
   /** False if the process has ended, or refuses the signal. */
@@ -179,6 +189,7 @@ class Program implements GuardedProgram {
       this.#deadline = new Countdown(Math.min(this.#deadline.leftMs, this.#options.graceMs));
       this.#tellGuard(true);
       if (this.#options.stopsChildren) await this.#stopMain();
+      clearTimeout(this.#shellTimer);
       const leftMs = () => this.#deadline.leftMs;
       if (this.#terminated === "all") await this.#processes.endWithin(leftMs);
       else await this.#processes.terminate(leftMs);
@@ -196,6 +207,7 @@ class Program implements GuardedProgram {
     if (this.endedBy === "SIGTERM" && !this.#passing) this.passOn("SIGTERM");
     await this.#passing;
     if (this.#terminated === undefined && !this.#signalMain("SIGTERM")) return;
+    this.#passShellAfter(this.#deadline.leftMs / 2);
     while (this.#status === undefined && this.#deadline.leftMs > 0) {
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }

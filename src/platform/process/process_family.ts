@@ -62,6 +62,13 @@ export class ProcessTree {
   }
 }
 
+/** Only Linux tells. */
+export function isShell(pid: number): boolean {
+  return /\/((ba|da|a|k|z)?sh|busybox)$/.test(
+    tryOrUndefined(() => Deno.readLinkSync(`/proc/${pid}/exe`)) ?? "",
+  );
+}
+
 /** Whether signals to the group of this process miss `pid`. Only Linux tells. */
 export function hasLeftGroup(pid: number): boolean {
   const { group } = processInProc(String(pid));
