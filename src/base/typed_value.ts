@@ -34,7 +34,7 @@ export function syntaxOf(contentType: string): Syntax | undefined {
  * Throws `SyntaxError` if its type says JSON, but it is not.
  */
 export function parseTypedValue(text: string, contentType: string): unknown {
-  const json = isJsonType(contentType) ? text : typedJson(text, contentType);
+  const json = isJsonType(contentType) ? text.replace(/^\ufeff/, "") : typedJson(text, contentType);
   return json === undefined ? text : parseExactly(json);
 }
 

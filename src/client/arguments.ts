@@ -31,7 +31,9 @@ export function withPrefix<T extends object>(
   );
   const isSelected = names.some((name) => SELECTORS.includes(name) || known.includes(name));
   const foreign = names.find((name) => FOREIGN_SELECTOR.test(name));
-  if (isSelected || foreign === undefined) return given as T;
+  if (isSelected || foreign === undefined) {
+    return options ? { ...options, ...given as T } : given as T;
+  }
   throw invalidArgument(`there is no option ${foreign}, so this would select all keys`, next);
 }
 

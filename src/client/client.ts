@@ -15,7 +15,7 @@ import { diff, history } from "./history.ts";
 import { Interruption } from "./interruption.ts";
 import { base64, bytesFromJsonField } from "./json_fields.ts";
 import { LeaseKeeper, Stopwatch } from "./kept_lease.ts";
-import { bytesOf, bytesParameter, keyTarget, withParameters } from "./key_target.ts";
+import { bytesOf, bytesParameter, isBinary, keyTarget, withParameters } from "./key_target.ts";
 import { list, type ListPageFetcher, queryParametersForRead, revisionAt } from "./list.ts";
 import { acquireLock, holder, watchHolder } from "./lock.ts";
 import { EndpointSelector } from "./node_order.ts";
@@ -318,7 +318,10 @@ export class KevaClient {
     given: Partial<FolderListOptions> | Bytes = {},
     more?: ListOptions,
   ): AsyncGenerator<ListEntry, void, void> {
-    const options = withPrefix(given, { values: true, ...more });
+    const options = withPrefix(
+      given,
+      typeof given === "string" || isBinary(given) ? { values: true, ...more } : more,
+    );
     return list(this.#pageRequests(options), options);
   }
 

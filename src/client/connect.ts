@@ -20,9 +20,16 @@ export async function connect(
   given: ConnectOptions | string | readonly string[] = {},
 ): Promise<KevaClient> {
   const options =
-    (typeof given === "string" || Array.isArray(given)
+    (typeof given === "string" || Array.isArray(given) || "href" in given
       ? { endpoints: [given].flat() }
       : given) as ConnectOptions;
+  // The variables may name another cluster than the one that was meant.
+  const foreign = Object.keys(options).find((name) =>
+    /^(endpoint|(host|url|server)s?|port)$/i.test(name)
+  );
+  if (foreign && !options.endpoints) {
+    throw invalidArgument(`there is no option ${foreign}`, 'Write { endpoints: ["host1:3801"] }.');
+  }
   const named = options.endpoints ?? variable("KEVA_ENDPOINTS");
   const next = "Set KEVA_ENDPOINTS, or pass the option endpoints.";
   if (named === undefined && variable("KEVA_PROFILE") !== undefined) {

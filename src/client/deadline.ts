@@ -1,5 +1,8 @@
 /** Time limits of calls and of their attempts. */
 
+/** A timer with a longer delay would fire at once. */
+export const TIMER_MS_MAX = 2 ** 31 - 1;
+
 /** A time limit. Its signal aborts after `timeoutMs`, or with the outer signal or deadline. */
 export class Deadline {
   readonly timeoutMs: number;
@@ -15,7 +18,7 @@ export class Deadline {
   readonly #timer: ReturnType<typeof setTimeout>;
 
   constructor(timeoutMs: number, outer: AbortSignal | Deadline | undefined) {
-    this.timeoutMs = timeoutMs;
+    this.timeoutMs = timeoutMs = Math.min(timeoutMs, TIMER_MS_MAX);
     this.#endsAtMs = performance.now() + timeoutMs;
     this.#parent = outer instanceof Deadline ? outer : undefined;
     this.#outer = outer instanceof Deadline ? outer.signal : outer;

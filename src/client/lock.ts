@@ -8,7 +8,7 @@
  */
 
 import { bytesEqual, concat, printedKey, utf8 } from "../base/mod.ts";
-import { Deadline, pause } from "./deadline.ts";
+import { Deadline, pause, TIMER_MS_MAX } from "./deadline.ts";
 import { KevaError } from "./error.ts";
 import { Interruption } from "./interruption.ts";
 import { LeaseKeeper, leaseLostError, type LeaseRenewer, Stopwatch } from "./kept_lease.ts";
@@ -49,8 +49,6 @@ const USABLE_MS_MIN = 100;
 const RETRY_MS = 250;
 /** How often a key is read if no watch reports a change. */
 const READ_INTERVAL_MS_MAX = 5_000;
-/** The longest delay of a timer. */
-const WAIT_MS_MAX = 2 ** 31 - 1;
 
 /** Waits for the lock. A waiter whose lease or key is lost goes to the end of the queue. */
 export async function acquireLock(
@@ -65,8 +63,8 @@ export async function acquireLock(
     throw new KevaError({ code: "parameterInvalid", effect: "none", message, next: "Raise it." });
   }
   const { signal, waitMs = Infinity } = options;
-  const deadline = new Deadline(Math.min(waitMs, WAIT_MS_MAX), signal);
-  if (waitMs > WAIT_MS_MAX) deadline.lift();
+  const deadline = new Deadline(waitMs, signal);
+  if (waitMs > TIMER_MS_MAX) deadline.lift();
   const interruption = new Interruption(options);
   try {
     for (let hasJoined = false;; await pause(RETRY_MS, deadline.signal)) {

@@ -1,6 +1,12 @@
 /** Changes a value by compare-and-swap, and tries again if another writer was faster. */
 
-import { isJsonType, latin1Text, printedKey, unlessAborted } from "../base/mod.ts";
+import {
+  isJsonType,
+  isRoundedInteger,
+  latin1Text,
+  printedKey,
+  unlessAborted,
+} from "../base/mod.ts";
 import { Deadline, pause } from "./deadline.ts";
 import { KevaError } from "./error.ts";
 import { isBinary } from "./key_target.ts";
@@ -57,27 +63,27 @@ export class Updater {
   async #attempt<T>(
     key: Uint8Array,
     change: Change<T>,
-    { signal, asJob, ttlMs }: UpdateOptions & Required<Pick<CallOptions, "signal">>,
+    { timeoutMs: _, ...options }: UpdateOptions & Required<Pick<CallOptions, "signal">>,
   ): Promise<{ value: T } | null> {
+    const { signal } = options;
     const item = await this.#client.get(key, { signal });
     const old = item && decode({ ...item, key });
     const value = await unlessAborted(Promise.resolve(change(old?.value as T)), signal);
     checkResult(key, value);
     const isRaw = typeof value === "string" && old?.takesRawText;
     const { lease, expiresMs, revision: ifRevision = 0 } = item ?? {};
-    const lifetime = ttlMs !== undefined
-      ? { ttlMs }
-      : lease !== undefined
-      ? { lease }
-      : expiresMs !== undefined && { expiresMs };
+    const hasOwnEnd = ["ttl", "ttlMs", "expiresMs", "lease"].some((name) =>
+      Reflect.get(options, name) !== undefined
+    );
+    const lifetime = !hasOwnEnd &&
+      (lease !== undefined ? { lease } : expiresMs !== undefined && { expiresMs });
     const contentType = old?.contentType ?? JSON_TYPE;
     try {
       await this.#client.put(key, isRaw ? value : jsonText(value), {
+        ...options,
         ...lifetime,
         contentType,
         ifRevision,
-        signal,
-        asJob,
       });
       return { value };
     } catch (error) {
@@ -108,9 +114,14 @@ function decode(item: Stored): { value: unknown; contentType: string; takesRawTe
   } catch {
     return { value, contentType, takesRawText: true };
   }
+  // Text such as 1.10 would come back with other digits.
+  const isNumber = typeof value === "number";
+  if (isText && isNumber && String(value) !== text.trim()) {
+    return { value: text, contentType, takesRawText: true };
+  }
   // The strings are taken out in two steps, because one pattern could exhaust the stack.
   const numbers = text.replace(/\\./g, "").replace(/"[^"]*"/g, "").match(/[\d.]{16,}/g) ?? [];
-  if (numbers.some((one) => !one.includes(".") && String(Number(one)) !== one)) {
+  if (numbers.some(isRoundedInteger)) {
     throw notJson(
       `${printedKey(item.key)} has an integer that JavaScript would round`,
       "Use get and put, or the step sum of txn.",
@@ -124,7 +135,7 @@ function checkResult(key: Uint8Array, result: unknown): void {
   JSON.stringify(result, (name, value) => {
     const isLost = typeof value === "number"
       ? !Number.isFinite(value)
-      : !isJsonData(value) || isBinary(value);
+      : typeof value === "bigint" || !isJsonData(value) || isBinary(value);
     if (!isLost && result !== undefined) return value;
     const what = `${isBinary(value) ? "bytes" : value}${name && ` for ${name}`}`;
     throw notJson(

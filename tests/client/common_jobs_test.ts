@@ -36,7 +36,7 @@ test("an update keeps type and lifetime, and stores nothing doubtful", async (ke
   await keva.put("n", "5", { ttlMs: 600_000 });
   const before = await keva.get("n");
   assert.equal(await keva.update("n", (n) => n + 1), 6);
-  for (const wrong of [undefined, NaN, { a: new Set() }]) {
+  for (const wrong of [undefined, NaN, 1n, { a: new Set() }]) {
     await assert.rejects(keva.update("n", () => wrong), { code: "notJson" });
   }
   await assert.rejects(keva.update("n", () => Promise.reject(new RangeError())), RangeError);
@@ -46,6 +46,12 @@ test("an update keeps type and lifetime, and stores nothing doubtful", async (ke
     before?.contentType,
     before?.expiresMs,
   ]);
+  await keva.put("version", "1.10");
+  assert.equal(
+    await keva.update("version", (same) => same, { timeoutMs: Infinity, ...{ ttl: 600 } }),
+    "1.10",
+  );
+  assert.ok((await keva.get("version"))?.expiresMs);
   await keva.put("word", "a");
   await keva.update("word", (word) => word + "b");
   assert.equal((await keva.get("word"))?.text(), "ab");
@@ -116,6 +122,13 @@ test("wrong arguments do what was meant, or throw", async (typed) => {
     assert.equal(Math.round(((await keva.get(key)).expiresMs - Date.now()) / 300_000), 2);
   }
   assert.equal((await Array.fromAsync(keva.history("b"))).length, 1);
+  assert.equal((await Array.fromAsync(keva.list({ prefix: "" }, { limit: 1 }))).length, 1);
+  await assert.rejects(
+    connect({ waitMs: 0, fetch: () => assert.fail(), ...{ host: "a" } }),
+    /no option host/,
+  );
+  await keva.put("bom", "\ufeff1", { contentType: "application/json" });
+  assert.equal((await keva.live({ key: "bom" })).value, 1);
   const wrong = [
     ["put", "a"],
     ["put", "a", NEVER],

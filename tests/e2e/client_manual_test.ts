@@ -5,11 +5,11 @@ import { connect } from "../../src/client/mod.ts";
 import { ROOT } from "../../tools/paths.ts";
 import { withSite } from "../cli/secure_site.ts";
 import { codeOf } from "../embedding/support.ts";
+import { until } from "../support/wait.ts";
 import { output } from "./support/process.ts";
 
 const HEAD = `import { z } from "zod";
 import { connect } from "${ROOT}/src/client/mod.ts";
-import { until } from "../support/wait.ts";
 const [schema, url] = [z.object({}), "here"];
 const resize = (pool: number) => pool;
 const migrate = (signal: AbortSignal, token: number) => console.log(!signal.aborted && token > 0);`;

@@ -40,6 +40,7 @@ import { readLines } from "../io/lines.ts";
 import { printNotice, warn } from "../io/messages.ts";
 import { clientCommand, timeoutOption, wholeNumberParser } from "../io/options.ts";
 import { checkUndoFits, checkUndoKept, planUndo, type UndoPlan } from "../history/undo_plan.ts";
+import { clashesOf } from "../formats/import_clashes.ts";
 
 const EPILOGUE = `
 With --prefix, FILE is a directory or a file of .env, JSON, YAML or TOML. Nested names are joined by
@@ -181,6 +182,11 @@ async function importChanges(
   const { stdout } = context;
   const { changes, unchanged, leased } = await compare(client, source, { prefix, prune, dryRun });
   if (leased > 0) printNotice(context, `not pruned, because of a lease: ${itemCountText(leased)}`);
+  if (!prune && options.prefix !== undefined) {
+    for (const text of await clashesOf(client, changes, prefix)) {
+      warn(context, text);
+    }
+  }
   const added = changes.filter(({ exists }) => !exists).length;
   const deleted = changes.filter(({ item }) => item === undefined).length;
   const counts = `${prefix.length === 0 ? "" : `${printedKey(prefix)}: `}${added} added, ` +

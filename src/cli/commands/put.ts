@@ -25,7 +25,7 @@ const EPILOGUE = `
 Without VALUE and --file, the value is read from standard input.
 
 Without --content-type, a key that holds JSON or an imported number, boolean or list keeps its type
-if the new value fits it. Otherwise the value is stored as text or bytes, with a warning.
+if the new value fits it. Otherwise programs get a string until you correct it, and a warning says so.
 
 Examples:
   keva put greeting hello
@@ -104,8 +104,9 @@ async function withTypeOfKey(
     const old = await client.get(key);
     return old ? withKeptType(old, given, warn) : given;
   } catch (error) {
-    // The write would only wait for the same failure again.
-    if (!(error instanceof KevaError) || [undefined, 401, 503, 504].includes(error.status)) {
+    if (!(error instanceof KevaError)) throw error;
+    // The write would only wait for the same failure again, unless it replaces a lost value.
+    if ([undefined, 401, 503, 504].includes(error.status) && error.code !== "dataWrong") {
       throw error;
     }
     if (jsonOfStored({ ...given, contentType: "application/json" }) !== undefined) {

@@ -88,7 +88,8 @@ function replacementOf(
   if (item.contentType !== TEXT_TYPE || typedValue(stored) !== undefined) return item;
   if (isSame) return stored;
   // An export writes a JSON document as a string.
-  return jsonOfStored(stored) === undefined ? item : withKeptType(stored, item, warn);
+  const next = { ...item, contentType: stored.contentType };
+  return [stored, next].every((one) => jsonOfStored(one)?.startsWith("{")) ? next : item;
 }
 
 async function entriesOf(

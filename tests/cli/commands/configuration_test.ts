@@ -263,18 +263,20 @@ test("put can be repeated with its idempotency key after the type has changed", 
   assert.deepEqual(await t.stored(), { a: "text" });
 });
 
-Deno.test("put works for a caller that may not read, and warns of the type", () =>
-  withCluster(async (cluster) => {
-    const node = cluster.node("n1");
-    const error = { code: "forbidden", effect: "none", message: "no", next: "Ask." };
-    const fetch: typeof globalThis.fetch = (input, init) =>
-      init?.method === "PUT"
-        ? node.fetch(input, init)
-        : Promise.resolve(Response.json({ error }, { status: 403 }));
-    const { exit, stderr } = await on(cluster, ["put", "a", "false"], { overrides: { fetch } });
-    assert.deepEqual([exit, (await node.client().get("a"))?.text()], [0, "false"]);
-    assert.match(stderr, /a is stored as a string/);
-  }));
+for (const [code, status] of [["forbidden", 403], ["dataWrong", 503]] as const) {
+  Deno.test(`put works if the read fails with ${code}, and warns of the type`, () =>
+    withCluster(async (cluster) => {
+      const node = cluster.node("n1");
+      const headers = { "content-type": "application/problem+json" };
+      const fetch: typeof globalThis.fetch = (input, init) =>
+        init?.method === "PUT"
+          ? node.fetch(input, init)
+          : Promise.resolve(Response.json({ code, effect: "none" }, { status, headers }));
+      const { exit, stderr } = await on(cluster, ["put", "a", "false"], { overrides: { fetch } });
+      assert.deepEqual([exit, (await node.client().get("a"))?.text()], [0, "false"]);
+      assert.match(stderr, /a is stored as a string/);
+    }));
+}
 
 test("a document and a separator can be chosen, and an export names what it changes", async (t) => {
   const stdin = "a: 1\n---\ndb: {pool: ~}\n";
@@ -289,4 +291,33 @@ test("a document and a separator can be chosen, and an export names what it chan
   assert.match(stdout, /= 12:30:00\n/);
   assert.match(stderr, /p\/db is a JSON document[^]*p\/db\/pool has null[^]*p\/db is both/);
   assert.match((await t.keva("export p --format env")).stderr, /p\/a.b keeps its name/);
+});
+
+test("digits that fill an empty placeholder stay as they are", async (t) => {
+  await t.keva("import --prefix p --format yaml", { stdin: "pin:\nport:\n" });
+  for (const line of ["put p/pin 007", "put p/port 80"]) await t.keva(line);
+  assert.deepEqual(JSON.parse((await t.keva("export p --format json")).stdout), {
+    pin: "007",
+    port: 80,
+  });
+});
+
+test("the correction of a typing mistake has its type again", async (t) => {
+  await t.keva("import --prefix p --format yaml", { stdin: "a: 1\nb: true\nc: true\nd: [x]" });
+  await t.client.putJson("p/e", { a: 1 });
+  for (
+    const line of ["a 2O", "a 2o", "a 20", "b flase", "c False", "d [a,b]", 'e {"a":', 'e {"a":2}']
+  ) await t.keva(`put p/${line}`);
+  await t.keva("edit p/b", editor(() => "false"));
+  await using live = await t.client.live("p/");
+  assert.deepEqual(live.value, { a: 20, b: false, c: false, d: ["a", "b"], e: { a: 2 } });
+});
+
+test("an import names the old keys that are in the way of new ones", async (t) => {
+  const run = (stdin: string) => t.keva("import --prefix p --format yaml", { stdin });
+  await run("db: {pool: 1}\nlimits: {}");
+  assert.match(
+    (await run("DB_POOL: 2\nlimits: {cpu: 1}")).stderr,
+    /db.pool and the new p.DB_POOL become[^]*limits and the new p.limits.cpu cannot/,
+  );
 });

@@ -1,0 +1,48 @@
+/** Finds stored keys beside which the new keys of an import would not reach a program. */
+
+import { printedKey } from "../../base/mod.ts";
+import { type KevaClient, KevaError } from "../../client/mod.ts";
+import type { Change } from "./import_changes.ts";
+import { variableName } from "./variable_name.ts";
+
+/** A prefix with more keys is not the configuration of one program, and its rest is not searched. */
+const KEYS_MAX = 10_000;
+
+/** One warning for each such key. */
+export async function clashesOf(
+  client: KevaClient,
+  changes: readonly Change[],
+  prefix: Uint8Array,
+): Promise<string[]> {
+  const nameOf = (key: Uint8Array) => new TextDecoder().decode(key.subarray(prefix.length));
+  const added = changes.filter(({ exists }) => !exists).slice(0, KEYS_MAX).map(({ key }) =>
+    [nameOf(key), key] as const
+  );
+  if (added.length === 0) return [];
+  const names = new Map(added);
+  const variables = new Map(added.map(([name, key]) => [variableName(name), key]));
+  const folders = new Map(
+    added.flatMap(([name, key]) => foldersOf(name).map((folder) => [folder, key])),
+  );
+  const stored = await Array.fromAsync(client.list({ prefix, limit: KEYS_MAX })).catch((error) => {
+    if (error instanceof KevaError && error.status === 403) return [];
+    throw error;
+  });
+  return stored.flatMap(({ key }) => {
+    const name = nameOf(key);
+    const nested = folders.get(name) ??
+      foldersOf(name).map((folder) => names.get(folder)).find(Boolean);
+    const other = nested ?? variables.get(variableName(name));
+    if (other === undefined || names.has(name)) return [];
+    const harm = nested
+      ? "cannot be nested in exports and live objects"
+      : "become one variable, so keva run refuses them";
+    return `${printedKey(key)} and the new ${
+      printedKey(other)
+    } ${harm}; delete the first, or use --prune`;
+  });
+}
+
+function foldersOf(name: string): string[] {
+  return [...name.matchAll(/\//g)].map(({ index }) => name.slice(0, index));
+}
