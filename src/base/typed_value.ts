@@ -42,7 +42,9 @@ export function parseTypedValue(text: string, contentType: string): unknown {
 export function typedJson(text: string, contentType: string): string | undefined {
   const syntax = syntaxOf(contentType);
   if (syntax === undefined) return undefined;
-  const json = syntax === "json" ? text : lineAsJson(text.trim(), syntax);
+  // An object of JSON is YAML too.
+  const isJson = syntax === "json" || (syntax === "yaml" && /^\s*\{\s*"/.test(text));
+  const json = isJson ? text : lineAsJson(text.trim(), syntax);
   return json === undefined || jsonFault(json) ? undefined : json.trim();
 }
 

@@ -70,6 +70,8 @@ export class Updater {
     const old = item && decode({ ...item, key });
     const value = await unlessAborted(Promise.resolve(change(old?.value as T)), signal);
     checkResult(key, value);
+    // A number that stays the same keeps its digits, as 1.10 does.
+    const isSame = item !== null && typeof value === "number" && value === old?.value;
     const isRaw = typeof value === "string" && old?.takesRawText;
     const { lease, expiresMs, revision: ifRevision = 0 } = item ?? {};
     const hasOwnEnd = ["ttl", "ttlMs", "expiresMs", "lease"].some((name) =>
@@ -79,7 +81,7 @@ export class Updater {
       (lease !== undefined ? { lease } : expiresMs !== undefined && { expiresMs });
     const contentType = old?.contentType ?? JSON_TYPE;
     try {
-      await this.#client.put(key, isRaw ? value : jsonText(value), {
+      await this.#client.put(key, isSame ? item.value : isRaw ? value : jsonText(value), {
         ...options,
         ...lifetime,
         contentType,
@@ -113,11 +115,6 @@ function decode(item: Stored): { value: unknown; contentType: string; takesRawTe
     if (isText) value = jsonOf(item);
   } catch {
     return { value, contentType, takesRawText: true };
-  }
-  // Text such as 1.10 would come back with other digits.
-  const isNumber = typeof value === "number";
-  if (isText && isNumber && String(value) !== text.trim()) {
-    return { value: text, contentType, takesRawText: true };
   }
   // The strings are taken out in two steps, because one pattern could exhaust the stack.
   const numbers = text.replace(/\\./g, "").replace(/"[^"]*"/g, "").match(/[\d.]{16,}/g) ?? [];

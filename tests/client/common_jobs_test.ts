@@ -47,10 +47,9 @@ test("an update keeps type and lifetime, and stores nothing doubtful", async (ke
     before?.expiresMs,
   ]);
   await keva.put("version", "1.10");
-  assert.equal(
-    await keva.update("version", (same) => same, { timeoutMs: Infinity, ...{ ttl: 600 } }),
-    "1.10",
-  );
+  await keva.update("version", (same) => same, { timeoutMs: Infinity, ...{ ttl: 600 } });
+  assert.equal((await keva.get("version"))?.text(), "1.10");
+  assert.equal(await keva.update("version", (n) => n + 1), 2.1);
   assert.ok((await keva.get("version"))?.expiresMs);
   await keva.put("word", "a");
   await keva.update("word", (word) => word + "b");

@@ -102,6 +102,8 @@ clusterTest("deleting a wrong override is a correction", { nodes: 1 }, async ({ 
     SCRIPT,
   ], { ME: "x" });
   await process.line(/is ready/);
+  await t.client.put("b/A", "2");
+  await until("the override works", () => process.text.match(/is ready/g)?.length === 2);
   await t.client.put("b/A", "wrong");
   await process.line(/ended with 3/);
   await t.client.delete("b/A");

@@ -168,3 +168,13 @@ runTest("keva lock sends one SIGTERM to a program whose wrapper ends first", [],
   await process.end();
   assert.deepEqual(process.text.match(/got \w+/g), ["got TERM"]);
 });
+
+runTest("the commands of a trap are not interrupted", [], async (t) => {
+  const script =
+    `sleep 600 & p=$!; trap 'tail --pid=$p -s 0.1 -f /dev/null; echo cleanup $?; exit' TERM; echo start; wait`;
+  const process = t.keva(["run", "a/", "--grace", "1", "--", "sh", "-c", script]);
+  await process.line(/start/);
+  process.signal("SIGTERM");
+  await process.end();
+  assert.deepEqual(process.lines, ["start", "cleanup 0"]);
+});

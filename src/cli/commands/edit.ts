@@ -8,7 +8,6 @@ import {
   isJsonType,
   jsonFault,
   limits,
-  meansString,
   printableText,
   printedKey,
   readOrFail,
@@ -20,7 +19,7 @@ import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { describeError } from "../error.ts";
 import { TEXT_TYPE } from "../formats/entry.ts";
-import { jsonOfStored } from "../formats/kept_type.ts";
+import { jsonOfStored, withKeptType } from "../formats/kept_type.ts";
 import { onSignals } from "../io/interruption.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
 import { warn } from "../io/messages.ts";
@@ -34,7 +33,7 @@ const EPILOGUE = `
 The editor is $VISUAL, else $EDITOR, else vi. The value is stored only if nobody has changed the key
 meanwhile, and keeps its content type, expiry and lease. If it cannot be stored, the draft stays in
 a private file, which the message names. A line end that the editor adds at the end is removed.
-A value of JSON must stay valid.
+An object or list of JSON must stay valid.
 
 Examples:
   keva edit shop/DATABASE_URL
@@ -78,9 +77,11 @@ export function editCommand(context: Context) {
           `--if-revision ${revision}`,
           ...lifetimeFlag(item, context.ports.clock.wallTime()),
         ].join(" ");
-      const fault = isJsonType(contentType) &&
-        jsonFault(new TextDecoder("utf-8", { ignoreBOM: true }).decode(value));
-      if (fault && item && jsonOfStored(item) !== undefined) {
+      const written = new TextDecoder("utf-8", { ignoreBOM: true }).decode(value);
+      const fault = isJsonType(contentType) && jsonFault(written);
+      const former = item && jsonOfStored(item);
+      // A plain word in place of a number or a list may be meant as a string.
+      if (fault && former && (former.startsWith("{") || /[[\]{}"]/.test(written))) {
         throw new CommandError(
           `the new value of ${printedKey(key)} is not JSON, so nothing was stored: ${
             printableText(fault.text)
@@ -91,16 +92,16 @@ export function editCommand(context: Context) {
         );
       }
       try {
-        const { revision } = await client.put(key, value, putOptions(item));
+        const warnings = fault && !former ? [`is still not JSON: ${fault.text}`] : [];
+        const next = former && (fault || !isJsonType(contentType))
+          ? withKeptType(item, { value, contentType: TEXT_TYPE }, (text) => warnings.push(text))
+          : { value, contentType };
+        const { revision } = await client.put(key, next.value, {
+          ...putOptions(item),
+          contentType: next.contentType,
+        });
         draft.remove();
-        const decoder = new TextDecoder();
-        if (fault) warn(context, `${printedKey(key)} is still not JSON: ${fault.text}`);
-        else if (
-          !meansString(decoder.decode(before), contentType) &&
-          meansString(decoder.decode(value), contentType)
-        ) {
-          warn(context, `${printedKey(key)} had another type, and programs now get it as a string`);
-        }
+        for (const text of warnings) warn(context, `${printedKey(key)} ${text}`);
         context.stdout.write(`stored at revision ${revision}\n`);
       } catch (error) {
         if (!(error instanceof KevaError)) throw error;

@@ -89,7 +89,7 @@ function replacementOf(
   if (isSame) return stored;
   // An export writes a JSON document as a string.
   const next = { ...item, contentType: stored.contentType };
-  return [stored, next].every((one) => jsonOfStored(one)?.startsWith("{")) ? next : item;
+  return jsonOfStored(next)?.startsWith("{") ? next : item;
 }
 
 async function entriesOf(

@@ -19,23 +19,36 @@ export function withKeptType(old: Stored, given: Stored, warn: (warning: string)
   const before = jsonOfStored(old);
   const chosen = retyped(old, given) ?? given;
   const after = jsonOfStored(chosen);
+  const text = new TextDecoder().decode(withoutLineEnd(given.value));
+  const fault = /^\s*[[{]/.test(text) && jsonFault(text);
   const isString = (json: string | undefined) => json?.startsWith('"') ?? true;
-  if (isString(after) && before !== "null" && !isString(before)) {
-    const text = new TextDecoder().decode(given.value);
-    const fault = /^\s*[[{]/.test(text) && jsonFault(text);
+  // A file stays text, and a date a string, so neither has a type to lose.
+  const isAsBefore = before === undefined
+    ? syntax !== "json" && text.includes("\n") && !fault
+    : isString(before) && after !== undefined;
+  if (isString(after) && !isAsBefore) {
     warn(
-      `had the type ${old.contentType}, which the new value does not fit` +
-        `${fault ? ` (${fault.text})` : ""}, so programs get it as a string; ` +
+      `had the type ${old.contentType}, but programs get the new value as a string${
+        fault ? ` (${fault.text})` : ""
+      }; ` +
         `if that is a mistake, put a correct value${
           chosen === given ? ` with --content-type ${old.contentType}` : ""
         }`,
     );
-  } else if (after?.startsWith("[") && syntax === "json" && chosen.contentType === YAML_TYPE) {
+  } else if (after !== undefined && fault && syntax === "json") {
     warn("is not JSON, and is read as a list of YAML");
-  } else if (syntax === "json" && chosen === given && before !== "null") {
-    warn(`had the type ${old.contentType}, and now has ${given.contentType}`);
+  } else if (after !== undefined && isString(before) && isRespelled(text, after)) {
+    warn(
+      `was a string, and is now the number ${
+        Number(after)
+      }; --content-type text/plain keeps it as written`,
+    );
   }
   return chosen;
+}
+
+function isRespelled(text: string, json: string): boolean {
+  return /^-?\d/.test(json) && String(Number(json)) !== text;
 }
 
 /** Undefined if the value is stored without a type. */
@@ -52,23 +65,23 @@ function retyped(old: Stored, given: Stored): Stored | undefined {
     const after = jsonOfStored({ value, contentType });
     if (after === undefined) continue;
     // An empty placeholder says nothing of its type, so a password such as 007 stays as it is.
-    const isRespelled = /^-?\d/.test(after) && String(Number(after)) !== text.value;
-    return before === "null" && isRespelled ? undefined : { value, contentType };
+    return before === "null" && isRespelled(text.value, after) ? undefined : { value, contentType };
   }
   // In YAML a word is a string. So a typing mistake is stored, and its correction has a type again.
-  const wasSetting = before === undefined ? !wasJson : before !== "null" && !before.startsWith("{");
   const isOneLine = !text.value.includes("\n");
-  return (wasSetting && isOneLine) || (isDocument && wasJson)
-    ? { value: given.value, contentType: YAML_TYPE }
-    : undefined;
+  if (!isOneLine && !isDocument) {
+    return wasJson ? undefined : { ...given, contentType: old.contentType };
+  }
+  const isOtherText = before === "null" || (before?.startsWith("{") && !isDocument);
+  return isOtherText ? undefined : { value, contentType: YAML_TYPE };
 }
 
 /** All that {@link withKeptType} makes of a value over the keys of an import. */
 export function typedVariants(given: Stored): Stored[] {
   return [JSON_TYPE, YAML_TYPE, "application/toml"]
-    .map((contentType) => ({ value: withoutLineEnd(given.value), contentType }))
-    .filter((one) => jsonOfStored(one) !== undefined)
-    .concat({ value: given.value, contentType: YAML_TYPE });
+    .flatMap((contentType) =>
+      [withoutLineEnd(given.value), given.value].map((value) => ({ value, contentType }))
+    );
 }
 
 /** The line end of `echo true` would become part of a variable. A document keeps all its bytes. */

@@ -34,8 +34,8 @@ export class KeyEnvironment {
   readonly #options: KeyEnvironmentOptions;
   /** The warnings of the last read, which are not repeated. */
   #warnings = new Set<string>();
-  /** Whether each prefix had keys in the last variables that were accepted. */
-  #hadKeys: readonly boolean[] = [];
+  /** Whether each prefix had keys when the program first worked. One that had none is optional. */
+  #hadKeys: readonly boolean[] | undefined;
   #latest: Variables = new Map();
   #revision = 0;
 
@@ -57,7 +57,7 @@ export class KeyEnvironment {
     const all: PrefixItems[] = [];
     for (const prefix of prefixes) all.push(await this.#itemsUnder(prefix, { revision, signal }));
     // A node hides keys that may not be read, so a lost permission looks like this too.
-    const lost = all.find(({ items }, at) => items.length === 0 && this.#hadKeys[at]);
+    const lost = all.find(({ items }, at) => items.length === 0 && this.#hadKeys?.[at]);
     if (lost) {
       throw new CommandError(
         `all keys under ${printedKey(lost.prefix)} are gone or may not be read`,
@@ -73,9 +73,9 @@ export class KeyEnvironment {
     return { variables, revision, hasKeys: all.map(({ items }) => items.length > 0) };
   }
 
-  /** From now on, a read fails if one of the prefixes of this reading has lost all its keys. */
+  /** Call it when the program works with a reading. */
   accept({ hasKeys }: Reading): void {
-    this.#hadKeys = hasKeys;
+    this.#hadKeys ??= hasKeys;
   }
 
   /** Resolves with the new variables once a batch of changes has made them differ from `current`. */

@@ -20,9 +20,9 @@ import { listenForSignal } from "../workarounds/signals.ts";
 import { commandToSpawnSelf, envBeforeLauncher } from "./launcher.ts";
 import { eachLine } from "./process.ts";
 import {
+  commandsOfShell,
   Descendants,
   hasLeftGroup,
-  isShell,
   MARK_VARIABLE,
   newMark,
   ProcessTree,
@@ -163,15 +163,20 @@ class Program implements GuardedProgram {
     const hasGotIt = !isApart && (await witness?.sees(name) ?? (sharesTerminal && isForAll));
     if (name === "SIGTERM") this.#terminated ??= hasGotIt ? "all" : "main";
     if (hasGotIt) return;
+    if (name === "SIGTERM") this.#passShellAfter(this.#options.graceMs);
     if (isForAll) await this.signal(name);
     else this.#signalMain(name);
-    if (name === "SIGTERM") this.#passShellAfter(this.#options.graceMs);
   }
 
   /** A shell script with a trap handles SIGTERM only after its command, which would never get it. */
   #passShellAfter(ms: number): void {
-    if (this.#terminated === "all" || !isShell(this.#pid as number)) return;
-    this.#shellTimer ??= setTimeout(() => void this.signal("SIGTERM"), ms);
+    // Commands that the trap starts are left alone, so the list is made before the signal.
+    const before = commandsOfShell(this.#pid as number);
+    this.#shellTimer ??= setTimeout(() => {
+      for (const pid of commandsOfShell(this.#pid as number).intersection(before)) {
+        tryOrUndefined(() => Deno.kill(pid, "SIGTERM"));
+      }
+    }, ms);
   }
 
   /** False if the process has ended, or refuses the signal. */
@@ -206,8 +211,8 @@ class Program implements GuardedProgram {
     // The signal that has ended the program may not have been handled here yet.
     if (this.endedBy === "SIGTERM" && !this.#passing) this.passOn("SIGTERM");
     await this.#passing;
+    if (this.#terminated === undefined) this.#passShellAfter(this.#deadline.leftMs / 2);
     if (this.#terminated === undefined && !this.#signalMain("SIGTERM")) return;
-    this.#passShellAfter(this.#deadline.leftMs / 2);
     while (this.#status === undefined && this.#deadline.leftMs > 0) {
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }

@@ -62,11 +62,13 @@ export class ProcessTree {
   }
 }
 
-/** Only Linux tells. */
-export function isShell(pid: number): boolean {
-  return /\/((ba|da|a|k|z)?sh|busybox)$/.test(
-    tryOrUndefined(() => Deno.readLinkSync(`/proc/${pid}/exe`)) ?? "",
-  );
+/** The processes that a shell has started, also through further shells. Only Linux tells. */
+export function commandsOfShell(pid: number, all = processesInProc()): Set<number> {
+  const program = tryOrUndefined(() => Deno.readLinkSync(`/proc/${pid}/exe`)) ?? "";
+  const children = /\/((ba|da|a|k|z)?sh|busybox)$/.test(program)
+    ? all.filter(({ parent }) => parent === pid)
+    : [];
+  return new Set(children.flatMap(({ pid }) => [pid, ...commandsOfShell(pid, all)]));
 }
 
 /** Whether signals to the group of this process miss `pid`. Only Linux tells. */

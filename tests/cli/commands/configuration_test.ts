@@ -321,3 +321,18 @@ test("an import names the old keys that are in the way of new ones", async (t) =
     /db.pool and the new p.DB_POOL become[^]*limits and the new p.limits.cpu cannot/,
   );
 });
+
+test("each mistake warns, and edit can make and correct one", async (t) => {
+  await t.keva("import --prefix p --format yaml", { stdin: "a: 1" });
+  await t.client.putJson("p/b", { a: 1 });
+  assert.match((await t.keva("edit p/a", editor(() => "auto"))).stderr, /warning.*string/);
+  assert.match((await t.keva("put p/a", { stdin: "1.9.1\n" })).stderr, /string/);
+  assert.equal((await t.stored())["p/a"], "1.9.1");
+  assert.match((await t.keva("put p/a 1.10")).stderr, /now the number 1.1;/);
+  for (const stdin of ['{"a":2,}', '{\n"a":2,\n}']) {
+    assert.match((await t.keva("put p/b", { stdin })).stderr, /string/);
+  }
+  await t.keva("edit p/b", editor(() => '{"a":2}'));
+  await using live = await t.client.live("p/");
+  assert.deepEqual(live.value["b"], { a: 2 });
+});
