@@ -79,7 +79,7 @@ export class Updater {
     );
     const lifetime = !hasOwnEnd &&
       (lease !== undefined ? { lease } : expiresMs !== undefined && { expiresMs });
-    const contentType = old?.contentType ?? JSON_TYPE;
+    const contentType = (isSame ? item : old)?.contentType ?? JSON_TYPE;
     try {
       await this.#client.put(key, isSame ? item.value : isRaw ? value : jsonText(value), {
         ...options,

@@ -51,6 +51,9 @@ test("an update keeps type and lifetime, and stores nothing doubtful", async (ke
   assert.equal((await keva.get("version"))?.text(), "1.10");
   assert.equal(await keva.update("version", (n) => n + 1), 2.1);
   assert.ok((await keva.get("version"))?.expiresMs);
+  await keva.put("most", "10_000", { contentType: "application/toml" });
+  for (const more of [0, 1, 0]) await keva.update("most", (n) => n + more);
+  assert.equal((await keva.getJson("most"))?.value, 10_001);
   await keva.put("word", "a");
   await keva.update("word", (word) => word + "b");
   assert.equal((await keva.get("word"))?.text(), "ab");

@@ -13,6 +13,7 @@ import {
   readOrFail,
   shellPath,
   shellWord,
+  syntaxOf,
 } from "../../base/mod.ts";
 import { type Item, KevaError, type PutOptions } from "../../client/mod.ts";
 import { connect } from "../connect/connect.ts";
@@ -93,7 +94,7 @@ export function editCommand(context: Context) {
       }
       try {
         const warnings = fault && !former ? [`is still not JSON: ${fault.text}`] : [];
-        const next = former && (fault || !isJsonType(contentType))
+        const next = item && (isJsonType(contentType) ? fault && former : syntaxOf(contentType))
           ? withKeptType(item, { value, contentType: TEXT_TYPE }, (text) => warnings.push(text))
           : { value, contentType };
         const { revision } = await client.put(key, next.value, {

@@ -17,15 +17,18 @@ export function withKeptType(old: Stored, given: Stored, warn: (warning: string)
   const syntax = syntaxOf(old.contentType);
   if (syntax === undefined) return given;
   const before = jsonOfStored(old);
+  if (syntax !== "json" && before === undefined && isFile(old)) {
+    return fromUtf8(given.value).ok ? { ...given, contentType: old.contentType } : given;
+  }
   const chosen = retyped(old, given) ?? given;
   const after = jsonOfStored(chosen);
   const text = new TextDecoder().decode(withoutLineEnd(given.value));
   const fault = /^\s*[[{]/.test(text) && jsonFault(text);
   const isString = (json: string | undefined) => json?.startsWith('"') ?? true;
-  // A file stays text, and a date a string, so neither has a type to lose.
-  const isAsBefore = before === undefined
-    ? syntax !== "json" && text.includes("\n") && !fault
-    : isString(before) && after !== undefined;
+  // A placeholder may well be meant for a string, and a date is one already.
+  const isAsBefore = before === "null"
+    ? !/^[\d[{]/.test(text)
+    : before !== undefined && isString(before) && after !== undefined;
   if (isString(after) && !isAsBefore) {
     warn(
       `had the type ${old.contentType}, but programs get the new value as a string${
@@ -35,6 +38,8 @@ export function withKeptType(old: Stored, given: Stored, warn: (warning: string)
           chosen === given ? ` with --content-type ${old.contentType}` : ""
         }`,
     );
+  } else if (text.trim() === "" && after === "null" && before !== "null") {
+    warn("is empty, which programs get as null; --content-type text/plain makes it a string");
   } else if (after !== undefined && fault && syntax === "json") {
     warn("is not JSON, and is read as a list of YAML");
   } else if (after !== undefined && isString(before) && isRespelled(text, after)) {
@@ -47,6 +52,12 @@ export function withKeptType(old: Stored, given: Stored, warn: (warning: string)
   return chosen;
 }
 
+/** Whether text of YAML or TOML is a whole file, and no mistyped setting or broken JSON. */
+function isFile({ value, contentType }: Stored): boolean {
+  const text = new TextDecoder().decode(value);
+  return contentType !== YAML_TYPE || (/\n|: /.test(text) && !/^\s*[[{"]/.test(text));
+}
+
 function isRespelled(text: string, json: string): boolean {
   return /^-?\d/.test(json) && String(Number(json)) !== text;
 }
@@ -55,8 +66,7 @@ function isRespelled(text: string, json: string): boolean {
 function retyped(old: Stored, given: Stored): Stored | undefined {
   const [before, value] = [jsonOfStored(old), withoutLineEnd(given.value)];
   const text = fromUtf8(value);
-  // Empty text would become YAML's null.
-  if (!text.ok || (text.value.trim() === "" && before !== "null")) return undefined;
+  if (!text.ok) return undefined;
   const wasJson = isJsonType(old.contentType);
   const isDocument = /^\s*[[{"]/.test(text.value);
   // Digits in place of a string would become a number.

@@ -336,3 +336,27 @@ test("each mistake warns, and edit can make and correct one", async (t) => {
   await using live = await t.client.live("p/");
   assert.deepEqual(live.value["b"], { a: 2 });
 });
+
+test("whole files and placeholders change without a warning, and edit corrects like put", async (t) => {
+  for (
+    const [contentType, stdin] of [["application/toml", "[db]\na = 1\n"], [
+      "application/yaml",
+      "a: 1\n",
+    ]] as const
+  ) {
+    await t.client.put("file", stdin, { contentType });
+    const [{ stderr }, item] = [await t.keva("put file", { stdin }), await t.client.get("file")];
+    assert.deepEqual([stderr, item?.text(), item?.contentType], ["", stdin, contentType]);
+  }
+  await t.keva("import --prefix p --format yaml", { stdin: "a:\nb: 5\nc: [1]" });
+  assert.equal((await t.keva("put p/a secret")).stderr, "");
+  assert.match((await t.keva("edit p/b", editor(() => ""))).stderr, /get as null/);
+  await t.keva("edit p/b", editor(() => "6"));
+  await t.keva("put p/c", { stdin: "[\n1,\n]" });
+  await t.keva("edit p/c", editor(() => "[\n2\n]"));
+  assert.deepEqual(JSON.parse((await t.keva("export p --format json")).stdout), {
+    a: "secret",
+    b: 6,
+    c: [2],
+  });
+});
