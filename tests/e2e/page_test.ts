@@ -413,7 +413,7 @@ async function offers({ browser, client, n1 }: Stage): Promise<void> {
   await visit.page.keyboard.press("Enter");
   await visit.sees("Revert…\nNew key", "button");
   await visit.go("#/keys");
-  await visit.sees("Flat\nNew key", "button");
+  await visit.sees("Values\nNew key", "button");
   for (const [at, value] of [["", "second"], [`&at=${revision}`, "first"]] as const) {
     await visit.go(`#/keys?prefix=theirs/&key=theirs/a${at}`);
     await visit.sees(value, ".value pre");

@@ -50,8 +50,9 @@ clusterTest(
       assert.ok(all > KEYS / 4, "the scan has met the slow disk");
       assert.ok(blocking < all / 4, "few slow reads block the event loop");
       assert.ok(rounds > 2 * pages, "a cached read does not wait for a page of the scan");
-      await write(node, node.name);
     }));
+    // Only now, because a slower scan would list these keys too.
+    for (const node of cluster.nodes) await write(node, node.name);
     assert.deepEqual(await terms(), before);
   },
 );

@@ -197,7 +197,7 @@ const UNSHARED: Record<string, string> = {
     shortValueReadsMax longValueReadsMax parallelValueReadsMax valueRepairsMax`,
   "in the command line, which has one user": `
     profileEndpointsMax etcdResponseBytesMax pageSessionsMax completionsMax completionLineBytesMax
-    configurationBytesMax`,
+    configurationBytesMax heldRevertBytesMax`,
   // One writer does shorten the history for all. A watch that has kept up loses nothing by that.
   "the latest changes of all, whose loss a client is told of": "historyBytes",
 };

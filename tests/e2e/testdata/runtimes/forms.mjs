@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
-import * as whole from "keva";
-import * as client from "keva-client";
 
+// The packages are installed only where this runs, so the type check must not look for them.
+const [whole, client] = await Promise.all(["keva", "keva-client"].map((name) => import(name)));
 const require = createRequire(import.meta.url);
 const forms = [whole, client, require("keva"), require("keva-client")];
 for (const form of forms) {
