@@ -169,12 +169,21 @@ runTest("keva lock sends one SIGTERM to a program whose wrapper ends first", [],
   assert.deepEqual(process.text.match(/got \w+/g), ["got TERM"]);
 });
 
-runTest("the commands of a trap are not interrupted", [], async (t) => {
+runTest("a script that handles SIGTERM keeps its background job and its cleanup", [], async (t) => {
   const script =
-    `sleep 600 & p=$!; trap 'tail --pid=$p -s 0.1 -f /dev/null; echo cleanup $?; exit' TERM; echo start; wait`;
-  const process = t.keva(["run", "a/", "--grace", "1", "--", "sh", "-c", script]);
+    `sleep 600 & trap 'sleep 2; echo cleanup $?; kill -KILL $!; wait $!; echo job $?; exit' TERM; sleep 0.2; echo start; wait`;
+  const process = t.keva([
+    "run",
+    "a/",
+    "--grace",
+    "1",
+    "--",
+    "sh",
+    "-c",
+    `exec < /dev/null; ${script}`,
+  ]);
   await process.line(/start/);
   process.signal("SIGTERM");
   await process.end();
-  assert.deepEqual(process.lines, ["start", "cleanup 0"]);
+  assert.deepEqual(process.text.match(/(cleanup|job) \d+/g), ["cleanup 0", "job 137"]);
 });

@@ -20,7 +20,6 @@ import { listenForSignal } from "../workarounds/signals.ts";
 import { commandToSpawnSelf, envBeforeLauncher } from "./launcher.ts";
 import { eachLine } from "./process.ts";
 import {
-  commandsOfShell,
   Descendants,
   hasLeftGroup,
   MARK_VARIABLE,
@@ -28,6 +27,7 @@ import {
   ProcessTree,
 } from "./process_family.ts";
 import { SignalWitness } from "./signal_witness.ts";
+import { commandsOfShell } from "./shell_commands.ts";
 
 const GUARD_ARGUMENT = "_guard";
 const POLL_MS = 20;

@@ -62,15 +62,6 @@ export class ProcessTree {
   }
 }
 
-/** The processes that a shell has started, also through further shells. Only Linux tells. */
-export function commandsOfShell(pid: number, all = processesInProc()): Set<number> {
-  const program = tryOrUndefined(() => Deno.readLinkSync(`/proc/${pid}/exe`)) ?? "";
-  const children = /\/((ba|da|a|k|z)?sh|busybox)$/.test(program)
-    ? all.filter(({ parent }) => parent === pid)
-    : [];
-  return new Set(children.flatMap(({ pid }) => [pid, ...commandsOfShell(pid, all)]));
-}
-
 /** Whether signals to the group of this process miss `pid`. Only Linux tells. */
 export function hasLeftGroup(pid: number): boolean {
   const { group } = processInProc(String(pid));
@@ -147,7 +138,7 @@ type Listed = Record<"pid" | "parent" | "group" | "session", number> & {
   hasEnded: boolean;
 };
 
-function processesInProc(): Listed[] {
+export function processesInProc(): Listed[] {
   const names = tryOrUndefined(() => Array.from(Deno.readDirSync("/proc"), ({ name }) => name));
   return (names ?? []).filter((name) => /^\d+$/.test(name)).map(processInProc);
 }
