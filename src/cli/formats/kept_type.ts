@@ -1,6 +1,14 @@
 /** Keeps a number, boolean or list what it is when text without a type replaces it. */
 
-import { fromUtf8, isJsonType, jsonFault, syntaxOf, typedJson, utf8 } from "../../base/mod.ts";
+import {
+  fromUtf8,
+  isJsonType,
+  jsonFault,
+  meansString,
+  syntaxOf,
+  typedJson,
+  utf8,
+} from "../../base/mod.ts";
 import type { Stored } from "./entry.ts";
 
 const JSON_TYPE = "application/json";
@@ -27,7 +35,7 @@ export function withKeptType(old: Stored, given: Stored, warn: (warning: string)
   const isString = (json: string | undefined) => json?.startsWith('"') ?? true;
   // A placeholder may well be meant for a string, and a date is one already.
   const isAsBefore = before === "null"
-    ? !/^[\d[{]/.test(text)
+    ? !fault && meansString(text, YAML_TYPE)
     : before !== undefined && isString(before) && after !== undefined;
   if (isString(after) && !isAsBefore) {
     warn(

@@ -349,13 +349,13 @@ test("whole files and placeholders change without a warning, and edit corrects l
     assert.deepEqual([stderr, item?.text(), item?.contentType], ["", stdin, contentType]);
   }
   await t.keva("import --prefix p --format yaml", { stdin: "a:\nb: 5\nc: [1]" });
-  assert.equal((await t.keva("put p/a secret")).stderr, "");
+  assert.equal((await t.keva("put p/a 10.0.0.5")).stderr, "");
   assert.match((await t.keva("edit p/b", editor(() => ""))).stderr, /get as null/);
   await t.keva("edit p/b", editor(() => "6"));
   await t.keva("put p/c", { stdin: "[\n1,\n]" });
   await t.keva("edit p/c", editor(() => "[\n2\n]"));
   assert.deepEqual(JSON.parse((await t.keva("export p --format json")).stdout), {
-    a: "secret",
+    a: "10.0.0.5",
     b: 6,
     c: [2],
   });
