@@ -35,6 +35,8 @@ async function install(): Promise<void> {
   for (const folder of ["examples/shop", "tests/e2e/testdata/runtimes"]) {
     cpSync(`${ROOT}/${folder}`, cwd, { recursive: true });
   }
+  // Under its real name, our type check would look for the packages that it imports.
+  cpSync(`${cwd}/forms.txt`, `${cwd}/forms.mjs`);
   await run(["npm", "init", "--yes"]);
   const zod = `zod@${manifest.devDependencies.zod}`;
   await run(
