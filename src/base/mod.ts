@@ -48,13 +48,7 @@ export * from "./turns.ts";
 export * from "./variables.ts";
 export * from "./deno_values.ts";
 export * from "./states.ts";
-export {
-  growthBytesOf,
-  historyBytesOf,
-  ITEM_QUOTA_BYTES,
-  quotaBytesOf,
-  RevertCost,
-} from "./revert_cost.ts";
+export { growthBytesOf, historyBytesOf, RevertCost } from "./revert_cost.ts";
 export {
   CONFLICT_RULES,
   type ConflictRule,
@@ -69,3 +63,4 @@ export { asFolder, NameTree } from "./name_tree.ts";
 export { jsonFault } from "./json_fault.ts";
 export { isRoundedInteger, literalOf, type Syntax } from "./literals.ts";
 export { isJsonType, meansString, parseTypedValue, syntaxOf, typedJson } from "./typed_value.ts";
+export { ITEM_QUOTA_BYTES, quotaBytesOf } from "./quota_bytes.ts";

@@ -1,14 +1,11 @@
 /** Estimates the space that a revert needs, to tell whether a node could fail half way through it. */
 
-import { utf8 } from "./bytes.ts";
 import { limits } from "./limits.ts";
+import { quotaBytesOf, type Sized } from "./quota_bytes.ts";
 
 type Room = { readonly freeBytes?: number; readonly diskBytes?: number };
-type Sized = { readonly bytes: number; readonly contentType: string } | null;
 type Difference = { readonly key: Uint8Array; readonly before: Sized; readonly after: Sized };
 
-/** The overhead of an item in the quota. It is fixed, because all nodes must count alike. */
-export const ITEM_QUOTA_BYTES = 64;
 /** A written value is in the log and in a value file, and cleaning may copy it. */
 const COPIES = 3;
 /** What a change takes in the history, besides its key and the replaced value. */
@@ -68,8 +65,4 @@ export function historyBytesOf(key: Uint8Array, replacedBytes = 0): number {
 /** How much more of a quota is used when a key goes from `after` to `before`. */
 export function growthBytesOf({ key, before, after }: Difference): number {
   return quotaBytesOf(key, before) - quotaBytesOf(key, after);
-}
-
-export function quotaBytesOf(key: Uint8Array, item: Sized): number {
-  return item ? ITEM_QUOTA_BYTES + key.length + utf8(item.contentType).length + item.bytes : 0;
 }

@@ -273,7 +273,7 @@ export class KevaClient {
     const item = await this.get(key, options);
     if (item === null) return null;
     try {
-      // Unlike `json()`, this gives no bigint, which its callers do not expect.
+      // Callers expect only numbers, whereas `json()` makes a bigint of a large integer.
       const value = JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(item.value)) as T;
       return { ...item, value };
     } catch (cause) {

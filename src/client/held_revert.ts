@@ -61,12 +61,10 @@ export class HeldRevert {
     const read = await this.#keep?.(value);
     const item = before && { ...before, value: EMPTY };
     const mayLapse = (after?.expiresMs ?? after?.lease) !== undefined;
+    const isSizeUnknown = afterwards === "changed" && before !== null;
+    const growth = growthBytesOf({ key, before, after }) > 0 ? 1 : -1;
     this.#writes.push({
-      growth: afterwards === "changed" && before
-        ? 0
-        : growthBytesOf({ key, before, after }) > 0
-        ? 1
-        : -1,
+      growth: isSizeUnknown ? 0 : growth,
       mayLapse,
       key,
       item,

@@ -94,7 +94,9 @@ export function editCommand(context: Context) {
       }
       try {
         const warnings = fault && !former ? [`is still not JSON: ${fault.text}`] : [];
-        const next = item && (isJsonType(contentType) ? fault && former : syntaxOf(contentType))
+        // JSON keeps its type unless this edit has broken it.
+        const mayChangeType = isJsonType(contentType) ? fault && former : syntaxOf(contentType);
+        const next = item && mayChangeType
           ? withKeptType(item, { value, contentType: TEXT_TYPE }, (text) => warnings.push(text))
           : { value, contentType };
         const { revision } = await client.put(key, next.value, {

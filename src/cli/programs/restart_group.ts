@@ -9,7 +9,7 @@
  */
 
 import * as z from "zod";
-import { bytesEqual, CommandError, concat, printedKey, utf8 } from "../../base/mod.ts";
+import { bytesEqual, CommandError, concat, hasPrefix, printedKey, utf8 } from "../../base/mod.ts";
 import { type KevaClient, KevaError, type Registration } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { warn } from "../io/messages.ts";
@@ -51,7 +51,7 @@ export class RestartGroup {
   owns(key: Uint8Array): boolean {
     return bytesEqual(key, this.#key("unproven")) ||
       [this.#key("lock/"), this.#key("failed/")]
-        .some((start) => bytesEqual(key.subarray(0, start.length), start));
+        .some((start) => hasPrefix(key, start));
   }
 
   /** Fails now if the token cannot take turns, because the first change may come weeks later. */

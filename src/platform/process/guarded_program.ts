@@ -163,13 +163,13 @@ class Program implements GuardedProgram {
     const hasGotIt = !isApart && (await witness?.sees(name) ?? (sharesTerminal && isForAll));
     if (name === "SIGTERM") this.#terminated ??= hasGotIt ? "all" : "main";
     if (hasGotIt) return;
-    if (name === "SIGTERM") this.#passShellAfter(this.#options.graceMs);
+    if (name === "SIGTERM") this.#terminateShellCommandsAfter(this.#options.graceMs);
     if (isForAll) await this.signal(name);
     else this.#signalMain(name);
   }
 
   /** A shell script with a trap handles SIGTERM only after its command, which would never get it. */
-  #passShellAfter(ms: number): void {
+  #terminateShellCommandsAfter(ms: number): void {
     // Commands that the trap starts are left alone, so the list is made before the signal.
     const before = commandsOfShell(this.#pid as number);
     this.#shellTimer ??= setTimeout(() => {
@@ -211,7 +211,9 @@ class Program implements GuardedProgram {
     // The signal that has ended the program may not have been handled here yet.
     if (this.endedBy === "SIGTERM" && !this.#passing) this.passOn("SIGTERM");
     await this.#passing;
-    if (this.#terminated === undefined) this.#passShellAfter(this.#deadline.leftMs / 2);
+    if (this.#terminated === undefined) {
+      this.#terminateShellCommandsAfter(this.#deadline.leftMs / 2);
+    }
     if (this.#terminated === undefined && !this.#signalMain("SIGTERM")) return;
     while (this.#status === undefined && this.#deadline.leftMs > 0) {
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));

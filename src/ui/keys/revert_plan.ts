@@ -41,7 +41,7 @@ export type RevertPlan = {
   };
   readonly changed: KeyGroup;
   readonly kept: KeyGroup;
-  /** Whether the parts could push earlier items out of the history that are too large for memory. */
+  /** Whether the history could drop the earlier items half way, and they are too large to copy. */
   readonly endangersSource: boolean;
 };
 
