@@ -11,7 +11,7 @@ const FOREIGN_WRITE_OPTION =
 const WRITE_OPTIONS = ["ttl", "ttlMs", "expiresMs", "ifRevision", "lease", "contentType"];
 const SELECTORS = ["prefix", "start", "end"];
 const FOREIGN_SELECTOR =
-  /^(keys?|.*pr?e?fi?x.*|path|folder|dir.*|match|pattern|filter|starts?_?with)$/i;
+  /^(keys?|.*pr?e?fi?x.*|path|folder|dir|directory|match|pattern|filter|starts?_?with)$/i;
 
 const warned = new Set<string>();
 

@@ -15,24 +15,25 @@ type Stored = {
   readonly contentType?: string;
 };
 
-/** They are not enumerable, so that items can still be compared, copied and printed as plain data. */
 const READERS: PropertyDescriptorMap = {
-  keyText: {
-    value(this: Stored) {
-      return keyTextOf(this.key as Uint8Array);
-    },
-  },
-  text: {
-    value(this: Stored) {
-      return textOf(this);
-    },
-  },
-  json: {
-    value(this: Stored) {
-      return jsonOf(this);
-    },
-  },
+  ...reader("keyText", ({ key }) => keyTextOf(key as Uint8Array)),
+  ...reader("text", textOf),
+  ...reader("json", jsonOf),
 };
+
+/**
+ * A method that is not enumerable, so that items can be compared, copied and printed as plain data.
+ * A program may replace it by a field of its own, as in `item.text = decode(item.value)`.
+ */
+function reader(name: string, read: (item: Stored) => unknown): PropertyDescriptorMap {
+  function method(this: Stored): unknown {
+    return read(this);
+  }
+  function set(this: Stored, value: unknown): void {
+    Object.defineProperty(this, name, { value, enumerable: true, writable: true });
+  }
+  return { [name]: { get: () => method, set, configurable: true } };
+}
 
 export function readable<const T extends Stored>(item: T): T & KeyReader & ValueReader {
   return Object.defineProperties(item, READERS) as T & KeyReader & ValueReader;

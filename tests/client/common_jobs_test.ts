@@ -177,3 +177,9 @@ test("connect takes what its options lack from the variables", async (keva, clus
   assert.equal((await Array.fromAsync(ann.history({ key: "a" })))[0]?.author, "ann");
   assert.ok(hosts.has("localhost:7"));
 });
+
+test("programs can add fields of their own to items and to options", async (keva) => {
+  await keva.put("a", "b");
+  const [item] = await Array.fromAsync(keva.list({ limit: 1, ...{ direction: "up" } }));
+  assert.match(JSON.stringify(Object.assign(item!, { text: "mine" })), /"text":"mine"/);
+});
