@@ -74,3 +74,23 @@ clusterTest(
     await client.close();
   },
 );
+
+clusterTest(
+  "a revert first overwrites the keys that others have made larger",
+  { nodes: 1 },
+  async ({ cluster }) => {
+    await cluster.start();
+    await using client = new KevaClient({
+      endpoints: [cluster.node("n1").endpoint],
+      timeoutMs: 60_000,
+    });
+    await fill(client, "q/a/", 1_000);
+    const since = await fill(client, "q/b/", 10);
+    await fill(client, "q/a/", 9);
+    const until = await fill(client, "q/b/", 9);
+    await fill(client, "q/b/", 1_000);
+    await client.setQuota("q/", 1_500_000);
+    await client.revert({ prefix: "q/", since, until, conflicts: "overwrite", inParts: true });
+    assert.deepEqual(await sizesOf(client, "q/"), [1_000, 10]);
+  },
+);
