@@ -1,7 +1,8 @@
 /** Reads the token, the CAs and the client certificate of a program from their files. */
 
 import type { Credentials, CredentialSource } from "./credentials.ts";
-import { builtIn, fetchWithTls, type TlsTexts } from "./runtime.ts";
+import { builtIn } from "./runtime.ts";
+import { fetchWithTls, type TlsTexts } from "./tls_fetch.ts";
 
 export type CredentialFiles = {
   /** The file with the token. Like the other files, it is read again while the client runs. */

@@ -6,7 +6,7 @@
  * request may have taken effect.
  * Invariants: a write is repeated only with an idempotency key, or if it certainly had no effect;
  * every request ends at its deadline; the code needs only `fetch`, timers and random bytes, so that
- * it runs in browsers and Node too. Only credentials in files need more (`runtime.ts`).
+ * it runs in browsers and Node too. Only credentials in files need more (`tls_fetch.ts`).
  * May import: base; wire types.
  */
 

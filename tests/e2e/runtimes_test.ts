@@ -13,6 +13,7 @@ import { freePort } from "../support/ports.ts";
 import { installed, RUNTIMES, TOOLS } from "../support/runtimes.ts";
 import { until } from "../support/wait.ts";
 import { output, RunningProcess } from "./support/process.ts";
+import { forNode } from "./support/node_program.ts";
 
 const PACKAGES = ["keva", "keva-client"].map((name) => `./${name}-${manifest.version}.tgz`);
 const ENV = { NO_COLOR: "1", NO_PROXY: "127.0.0.1", DO_NOT_TRACK: "1", DENO_NO_UPDATE_CHECK: "1" };
@@ -157,3 +158,12 @@ packageTest(
     }
   },
 );
+
+Deno.test("on Node, a burst of calls shares its TLS connections", () =>
+  withSite(async ({ directory, endpoint, keva, issue }) => {
+    await keva("policy", "add", "p,shop,a,write", "--force");
+    await issue("shop");
+    const program = await forNode(`${import.meta.dirname}/testdata/burst.ts`, directory);
+    const connections = Number(await run(["node", program, endpoint, directory]));
+    assert.ok(connections > 0 && connections < 1000, `${connections} connections for 2000 calls`);
+  }));
