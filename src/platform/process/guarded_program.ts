@@ -31,6 +31,8 @@ import { commandsOfShell } from "./shell_commands.ts";
 
 const GUARD_ARGUMENT = "_guard";
 const POLL_MS = 20;
+/** Timers stand still while the machine is suspended, so the guard also looks at the clock. */
+const GUARD_POLL_MS = 200;
 const SEARCH_MS = 500;
 /**
  * The guard delays its SIGTERM by this share of the grace period, so that the parent can send it
@@ -246,13 +248,23 @@ export async function runGuardProcessIfRequested(): Promise<void> {
   for (const name of Object.keys(SIGNALS) as SignalName[]) listenForSignal(name, () => {});
   let last: (Order & { readonly deadline: Countdown }) | undefined;
   let isAlone = false;
+  let wake = () => {};
   void eachLine(Deno.stdin.readable, (line) => {
     const order = JSON.parse(line) as Order;
     last = { ...order, deadline: new Countdown(order.killAtWallMs - Date.now()) };
-  }).catch(() => {}).then(() => isAlone = true);
+    wake();
+  }).catch(() => {}).then(() => {
+    isAlone = true;
+    wake();
+  });
   Deno.stdout.writeSync(utf8("ready\n"));
-  const isDue = () => last && last.deadline.leftMs <= last.graceMs * (1 - GUARD_DELAY_SHARE);
-  while (!isAlone && !isDue()) await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+  const dueInMs = () =>
+    last ? last.deadline.leftMs - last.graceMs * (1 - GUARD_DELAY_SHARE) : Infinity;
+  while (!isAlone && dueInMs() > 0) {
+    await new Promise<void>((resolve) =>
+      setTimeout(wake = resolve, Math.min(dueInMs(), GUARD_POLL_MS))
+    );
+  }
   if (last !== undefined) {
     const deadline = new Countdown(Math.min(last.deadline.leftMs, last.graceMs));
     const family = processesOf(last.pid, last);
