@@ -1,6 +1,6 @@
 /** Arguments that the types forbid, but that a program in JavaScript can pass. */
 
-import { warnOnConsole } from "./callbacks.ts";
+import { warnOnce } from "./callbacks.ts";
 import { invalidArgument } from "./error.ts";
 import { isBinary, typeNameOf } from "./key_target.ts";
 import type { Bytes } from "./types.ts";
@@ -12,8 +12,6 @@ const WRITE_OPTIONS = ["ttl", "ttlMs", "expiresMs", "ifRevision", "lease", "cont
 const SELECTORS = ["prefix", "start", "end"];
 const FOREIGN_SELECTOR =
   /^(keys?|.*pr?e?fi?x.*|path|folder|dir|directory|match|pattern|filter|starts?_?with)$/i;
-
-const warned = new Set<string>();
 
 /** Takes text or bytes for a prefix. Throws if a selection of keys would be ignored, and so give all keys. */
 export function withPrefix<T extends object>(
@@ -50,12 +48,10 @@ export function checkWriteOptions(options: unknown): void {
       FOREIGN_WRITE_OPTION.test(name) && !WRITE_OPTIONS.includes(name)
     ).map((name) => `the option ${name}`)
     : [`a ${typeof options} in place of its options`];
-  for (const what of ignored.filter((one) => !warned.has(one))) {
-    warned.add(what);
-    warnOnConsole({
-      message:
-        `a write ignores ${what}; it takes { ttlMs, expiresMs, lease, ifRevision, contentType }`,
-    });
+  for (const what of ignored) {
+    warnOnce(
+      `a write ignores ${what}; it takes { ttlMs, expiresMs, lease, ifRevision, contentType }`,
+    );
   }
 }
 

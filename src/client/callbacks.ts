@@ -19,3 +19,11 @@ export async function notify(
     onFailure(isError(error) ? error : new Error(String(error)));
   }
 }
+
+const warned = new Set<string>();
+
+/** For a mistake in the program's code, which each call would repeat. */
+export function warnOnce(message: string): void {
+  if (!warned.has(message)) warnOnConsole({ message });
+  warned.add(message);
+}

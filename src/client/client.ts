@@ -107,6 +107,7 @@ import type {
   UpdateOptions,
   UserInvitation,
   ValueReader,
+  WatchEvent,
   WatchOptions,
   WriteOptions,
 } from "./types.ts";
@@ -226,8 +227,13 @@ export class KevaClient {
     }
   }
 
+  // Subclasses and mocks may return items without `text()` from `get`, `list` and `watch`. TypeScript
+  // allows that only if the richer type is a type parameter of an overload. Mocks use the last overload.
+
   /** The item, or null if the key does not exist. Linearizable unless `consistency` is `stale`. */
-  async get(key: Bytes, options: GetOptions = {}): Promise<Item & ValueReader | null> {
+  get<T extends Item & ValueReader>(key: Bytes, options?: GetOptions): Promise<T | null>;
+  get(key: Bytes, options?: GetOptions): Promise<Item | null>;
+  async get(key: Bytes, options: GetOptions = {}): Promise<Item | null> {
     const target = withParameters(keyTarget(bytesOf(key)), queryParametersForRead(options));
     const request = { method: "GET", target, sendsTimeout: true } as const;
     const { response, body } = await this.#send(request, options);
@@ -297,23 +303,22 @@ export class KevaClient {
   }
 
   /** The items under a prefix, by default with their values. */
-  list(
-    prefix: Bytes,
+  list<T extends Listed & KeyReader & ValueReader, Prefix extends Bytes>(
+    prefix: Prefix,
     options?: ListOptions,
-  ): AsyncGenerator<Listed & KeyReader & ValueReader, void, void>;
+  ): AsyncGenerator<T, void, void>;
   /** The items and folders at one level, in the order of their keys. */
-  list(
+  list<T extends (Folder | Listed & ValueReader & { readonly folder?: undefined }) & KeyReader>(
     options: FolderListOptions,
-  ): AsyncGenerator<
-    (Folder | Listed & ValueReader & { readonly folder?: undefined }) & KeyReader,
-    void,
-    void
-  >;
+  ): AsyncGenerator<T, void, void>;
   /**
    * Items in the order of their keys. They are read page by page. Each page is a consistent
    * snapshot. Without the option `revision`, later pages may contain later writes.
    */
-  list(options?: ListOptions): AsyncGenerator<Listed & KeyReader & ValueReader, void, void>;
+  list<T extends Listed & KeyReader & ValueReader>(
+    options?: ListOptions,
+  ): AsyncGenerator<T, void, void>;
+  list(options?: ListOptions): AsyncGenerator<Listed, void, void>;
   list(
     given: Partial<FolderListOptions> | Bytes = {},
     more?: ListOptions,
@@ -391,6 +396,11 @@ export class KevaClient {
    * ends when the caller leaves the loop or aborts the signal. It throws only if no node answers at
    * the start, or if a node refuses the watch.
    */
+  watch<T extends ReadableWatchEvent>(
+    given?: WatchOptions | Bytes,
+    more?: WatchOptions,
+  ): AsyncGenerator<T, void, void>;
+  watch(options?: WatchOptions): AsyncGenerator<WatchEvent, void, void>;
   watch(
     given: WatchOptions | Bytes = {},
     more?: WatchOptions,

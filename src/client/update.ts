@@ -3,6 +3,7 @@
 import {
   isJsonType,
   isRoundedInteger,
+  jsonFault,
   latin1Text,
   printedKey,
   unlessAborted,
@@ -10,11 +11,27 @@ import {
 import { Deadline, pause } from "./deadline.ts";
 import { KevaError } from "./error.ts";
 import { isBinary } from "./key_target.ts";
-import type { CallOptions, Item, KeyCalls, UpdateOptions } from "./types.ts";
-import { isJsonData, JSON_TYPE, jsonOf, jsonText, notJson, readable, settingOf } from "./values.ts";
+import type { Bytes, CallOptions, Item, KeyCalls, UpdateOptions } from "./types.ts";
+import {
+  bodyOf,
+  isJsonData,
+  JSON_TYPE,
+  jsonOf,
+  jsonText,
+  notJson,
+  readable,
+  settingOf,
+} from "./values.ts";
 
 type Change<T> = (value: T | undefined) => T | PromiseLike<T>;
 type Stored = Item & { readonly key: Uint8Array };
+
+type Decoded = {
+  readonly item: Stored;
+  readonly value: unknown;
+  /** `text` is no JSON, `untyped` is JSON in a key of text, and `typed` has a type that says so. */
+  readonly kind: "text" | "untyped" | "typed";
+};
 
 const TIMEOUT_MS = 60_000;
 /** An update that takes longer lets the next one begin, so a callback that hangs stops no other. */
@@ -70,18 +87,15 @@ export class Updater {
     const old = item && decode({ ...item, key });
     const value = await unlessAborted(Promise.resolve(change(old?.value as T)), signal);
     checkResult(key, value);
-    // A number that stays the same keeps its digits, as 1.10 does.
-    const isSame = item !== null && typeof value === "number" && value === old?.value;
-    const isRaw = typeof value === "string" && old?.takesRawText;
+    const { body, contentType } = encode(value, old);
     const { lease, expiresMs, revision: ifRevision = 0 } = item ?? {};
     const hasOwnEnd = ["ttl", "ttlMs", "expiresMs", "lease"].some((name) =>
       Reflect.get(options, name) !== undefined
     );
     const lifetime = !hasOwnEnd &&
       (lease !== undefined ? { lease } : expiresMs !== undefined && { expiresMs });
-    const contentType = (isSame ? item : old)?.contentType ?? JSON_TYPE;
     try {
-      await this.#client.put(key, isSame ? item.value : isRaw ? value : jsonText(value), {
+      await this.#client.put(key, body, {
         ...options,
         ...lifetime,
         contentType,
@@ -106,15 +120,14 @@ export class Updater {
 const MAY_HAVE_HAPPENED = "The update may have happened, so read the key before you repeat it.";
 
 /** Text is parsed if it is JSON, because a counter that `keva put` has set to 5 must not become 51. */
-function decode(item: Stored): { value: unknown; contentType: string; takesRawText: boolean } {
+function decode(item: Stored): Decoded {
   const [text, setting] = [readable(item).text(), settingOf(item)];
   const isText = setting === text;
-  const contentType = isText || isJsonType(item.contentType) ? item.contentType : JSON_TYPE;
   let value = setting;
   try {
     if (isText) value = jsonOf(item);
   } catch {
-    return { value, contentType, takesRawText: true };
+    return { item, value, kind: "text" };
   }
   // The strings are taken out in two steps, because one pattern could exhaust the stack.
   const numbers = text.replace(/\\./g, "").replace(/"[^"]*"/g, "").match(/[\d.]{16,}/g) ?? [];
@@ -124,7 +137,27 @@ function decode(item: Stored): { value: unknown; contentType: string; takesRawTe
       "Use get and put, or the step sum of txn.",
     );
   }
-  return { value, contentType, takesRawText: isText && typeof value !== "string" };
+  return { item, value, kind: isText ? "untyped" : "typed" };
+}
+
+/** A string is stored without quotes where it can be, because `keva run` would pass them on. */
+function encode(value: unknown, old: Decoded | null): { body: Bytes; contentType: string } {
+  const json = { body: jsonText(value), contentType: JSON_TYPE };
+  const isString = typeof value === "string";
+  if (old === null) return isString && jsonFault(value) ? bodyOf(value) : json;
+  const { contentType } = old.item;
+  // A number that stays the same keeps its digits, as 1.10 does.
+  if (typeof value === "number" && value === old.value) {
+    return { body: old.item.value, contentType };
+  }
+  switch (old.kind) {
+    case "text":
+      return isString ? { body: value, contentType } : json;
+    case "untyped":
+      return { body: isString && typeof old.value !== "string" ? value : json.body, contentType };
+    case "typed":
+      return isJsonType(contentType) ? { ...json, contentType } : json;
+  }
 }
 
 /** JSON would silently store null for NaN, and an empty object for a Map. */

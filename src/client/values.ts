@@ -4,6 +4,7 @@ import { fromUtf8, parseTypedValue, printedKey } from "../base/mod.ts";
 import { invalidArgument, KevaError } from "./error.ts";
 import { bytesOf, isBinary, typeNameOf } from "./key_target.ts";
 import type { Bytes, KeyReader, ValueReader } from "./types.ts";
+import { warnOnce } from "./callbacks.ts";
 
 export const JSON_TYPE = "application/json";
 const BYTES_TYPE = "application/octet-stream";
@@ -80,7 +81,10 @@ export function settingOf(item: Required<Stored>): unknown {
 }
 
 export function jsonText(value: unknown): string {
-  const text = isJsonData(value) ? JSON.stringify(value) as string | undefined : undefined;
+  if (!isJsonData(value)) {
+    warnOnce(`a ${typeNameOf(value)} is stored as {}; give a plain object or array`);
+  }
+  const text = JSON.stringify(value) as string | undefined;
   if (text !== undefined) return text;
   throw notJson("this value cannot be converted to JSON", "Store null, or delete the key.");
 }
@@ -104,8 +108,11 @@ export function bodyOf(value: unknown): { body: Uint8Array; contentType: string 
       contentType: type === "Number" && !Number.isFinite(value) ? TEXT_TYPE : JSON_TYPE,
     };
   }
+  if (value === undefined) {
+    warnOnce('a put without a value stores an empty one; write "" if that is meant');
+  }
   if (
-    value === undefined || typeof value === "function" || typeof value === "symbol" ||
+    typeof value === "function" || typeof value === "symbol" ||
     !isJsonData(value)
   ) {
     throw invalidArgument(

@@ -132,7 +132,6 @@ test("wrong arguments do what was meant, or throw", async (typed) => {
   await keva.put("bom", "\ufeff1", { contentType: "application/json" });
   assert.equal((await keva.live({ key: "bom" })).value, 1);
   const wrong = [
-    ["put", "a"],
     ["put", "a", NEVER],
     ["get", ["users", "ann"]],
     ["delete", { prefix: "a" }],
@@ -182,4 +181,25 @@ test("programs can add fields of their own to items and to options", async (keva
   await keva.put("a", "b");
   const [item] = await Array.fromAsync(keva.list({ limit: 1, ...{ direction: "up" } }));
   assert.match(JSON.stringify(Object.assign(item!, { text: "mine" })), /"text":"mine"/);
+});
+
+test("a put without a value, or of a Map as JSON, stores what the releases did", async (keva) => {
+  await keva.put("a", undefined as never);
+  await keva.putJson("b", new Map());
+  assert.deepEqual(await Array.fromAsync(keva.list(""), (one) => one.text()), ["", "{}"]);
+});
+
+test("an update stores a new word without quotes, and each value keeps its meaning", async (keva) => {
+  for (const [key, value] of [["a", "fast"], ["b", "5"], ["c", "none"], ["c", [1]]] as const) {
+    await keva.update(`p/${key}`, () => value);
+  }
+  assert.equal((await keva.get("p/a"))?.text(), "fast");
+  assert.equal(await keva.update("p/b", (same) => same), "5");
+  assert.deepEqual((await keva.live("p/")).value, { a: "fast", b: "5", c: [1] });
+});
+
+Deno.test("subclasses and mocks may return plain items", async () => {
+  const args = ["check", `${import.meta.dirname}/plain_items.ts`];
+  const { success, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
+  assert.ok(success, new TextDecoder().decode(stderr));
 });
