@@ -42,7 +42,6 @@ import type {
   EndpointList,
   FinishedUpgrade,
   FinishRotationOptions,
-  Folder,
   FolderListOptions,
   GetOptions,
   GrantOptions,
@@ -59,7 +58,6 @@ import type {
   JsonItem,
   KeepOptions,
   KeptLease,
-  KeyReader,
   KeySelection,
   KeysView,
   Lease,
@@ -87,7 +85,6 @@ import type {
   PrefixQuotaView,
   PutAnswer,
   PutOptions,
-  ReadableWatchEvent,
   ReadyOptions,
   RegisterOptions,
   Registration,
@@ -104,9 +101,9 @@ import type {
   Transaction,
   TransactionAnswer,
   TransactionOptions,
+  UntypedReaders,
   UpdateOptions,
   UserInvitation,
-  ValueReader,
   WatchEvent,
   WatchOptions,
   WriteOptions,
@@ -227,13 +224,8 @@ export class KevaClient {
     }
   }
 
-  // Subclasses and mocks may return items without `text()` from `get`, `list` and `watch`. TypeScript
-  // allows that only if the richer type is a type parameter of an overload. Mocks use the last overload.
-
   /** The item, or null if the key does not exist. Linearizable unless `consistency` is `stale`. */
-  get<T extends Item & ValueReader>(key: Bytes, options?: GetOptions): Promise<T | null>;
-  get(key: Bytes, options?: GetOptions): Promise<Item | null>;
-  async get(key: Bytes, options: GetOptions = {}): Promise<Item | null> {
+  async get(key: Bytes, options: GetOptions = {}): Promise<Item & UntypedReaders | null> {
     const target = withParameters(keyTarget(bytesOf(key)), queryParametersForRead(options));
     const request = { method: "GET", target, sendsTimeout: true } as const;
     const { response, body } = await this.#send(request, options);
@@ -302,23 +294,17 @@ export class KevaClient {
     return { revision: Number(revision), existed: existed === true };
   }
 
-  /** The items under a prefix, by default with their values. */
-  list<T extends Listed & KeyReader & ValueReader, Prefix extends Bytes>(
-    prefix: Prefix,
-    options?: ListOptions,
-  ): AsyncGenerator<T, void, void>;
   /** The items and folders at one level, in the order of their keys. */
-  list<T extends (Folder | Listed & ValueReader & { readonly folder?: undefined }) & KeyReader>(
-    options: FolderListOptions,
-  ): AsyncGenerator<T, void, void>;
+  list(options: FolderListOptions): AsyncGenerator<ListEntry & UntypedReaders, void, void>;
   /**
    * Items in the order of their keys. They are read page by page. Each page is a consistent
-   * snapshot. Without the option `revision`, later pages may contain later writes.
+   * snapshot. Without the option `revision`, later pages may contain later writes. With a prefix as
+   * the first argument, they have their values by default.
    */
-  list<T extends Listed & KeyReader & ValueReader>(
-    options?: ListOptions,
-  ): AsyncGenerator<T, void, void>;
-  list(options?: ListOptions): AsyncGenerator<Listed, void, void>;
+  list(
+    options?: ListOptions | Bytes,
+    more?: ListOptions,
+  ): AsyncGenerator<Listed & UntypedReaders, void, void>;
   list(
     given: Partial<FolderListOptions> | Bytes = {},
     more?: ListOptions,
@@ -396,15 +382,10 @@ export class KevaClient {
    * ends when the caller leaves the loop or aborts the signal. It throws only if no node answers at
    * the start, or if a node refuses the watch.
    */
-  watch<T extends ReadableWatchEvent>(
-    given?: WatchOptions | Bytes,
-    more?: WatchOptions,
-  ): AsyncGenerator<T, void, void>;
-  watch(options?: WatchOptions): AsyncGenerator<WatchEvent, void, void>;
   watch(
     given: WatchOptions | Bytes = {},
     more?: WatchOptions,
-  ): AsyncGenerator<ReadableWatchEvent, void, void> {
+  ): AsyncGenerator<WatchEvent & UntypedReaders, void, void> {
     const options = withKeys(given as WatchOptions | string, more);
     const { key, transactions = false } = options;
     const { prefix = key ?? "", initial = false, from, timeoutMs = this.#timeoutMs, signal } =
@@ -939,7 +920,7 @@ export class KevaClient {
   async *#watchAfter(
     at: Moment,
     options: WatchOptions,
-  ): AsyncGenerator<ReadableWatchEvent, void, void> {
+  ): AsyncGenerator<WatchEvent & UntypedReaders, void, void> {
     const revision = options.after === undefined ? await this.revision({ ...options, at }) : 0;
     yield* this.watch({ ...options, from: revision + 1 });
   }

@@ -4,9 +4,34 @@ import { warnOnConsole } from "./callbacks.ts";
 import { KevaClient, type KevaClientOptions } from "./client.ts";
 import { invalidArgument, KevaError } from "./error.ts";
 import { variable } from "./runtime.ts";
-import type { ReadyOptions } from "./types.ts";
+import type {
+  Bytes,
+  Folder,
+  FolderListOptions,
+  GetOptions,
+  Item,
+  KeyReader,
+  Listed,
+  ListOptions,
+  ReadableWatchEvent,
+  ReadyOptions,
+  ValueReader,
+  WatchOptions,
+} from "./types.ts";
 
 export type ConnectOptions = Partial<KevaClientOptions> & ReadyOptions;
+
+type Each<T> = AsyncGenerator<T, void, void>;
+type FolderEntry = (Folder | Listed & ValueReader & { readonly folder?: undefined }) & KeyReader;
+
+/** A client with exact types for `text()`, `json()` and `keyText()`. */
+export interface ConnectedClient extends KevaClient {
+  get(key: Bytes, options?: GetOptions): Promise<Item & ValueReader | null>;
+  list(options: FolderListOptions): Each<FolderEntry>;
+  list(prefix: Bytes, options: FolderListOptions): Each<FolderEntry>;
+  list(options?: ListOptions | Bytes, more?: ListOptions): Each<Listed & KeyReader & ValueReader>;
+  watch(options?: WatchOptions | Bytes, more?: WatchOptions): Each<ReadableWatchEvent>;
+}
 
 /** The first node of `keva dev`. */
 const LOCAL_ENDPOINT = "127.0.0.1:3801";
@@ -18,7 +43,7 @@ const WAIT_MS = 30_000;
  */
 export async function connect(
   given: ConnectOptions | string | readonly string[] = {},
-): Promise<KevaClient> {
+): Promise<ConnectedClient> {
   const options =
     (typeof given === "string" || Array.isArray(given) || "href" in given
       ? { endpoints: [given].flat() }
@@ -52,7 +77,7 @@ export async function connect(
       });
     }
     await client.ready({ ...options, waitMs, onInterrupted });
-    return client;
+    return client as ConnectedClient;
   } catch (error) {
     await client.close();
     throw error;

@@ -39,26 +39,33 @@ async function httpsFetch(tls: TlsTexts): Promise<typeof fetch> {
   return async (input, init = {}) => {
     const url = String(input);
     if (!url.startsWith("https:")) return await fetch(input, init);
-    const { method, signal, body } = init;
+    const { method, signal } = init;
+    const body = init.body === undefined || ArrayBuffer.isView(init.body)
+      ? init.body
+      : new Uint8Array(await new Response(init.body).arrayBuffer());
     signal?.throwIfAborted();
     const headers = Object.fromEntries(new Headers(init.headers));
     const { origin } = new URL(url);
     const pool = pools.get(origin) ?? new ConnectionPool(new Agent(settings), timers);
     pools.set(origin, pool);
     let abort = (): void => {};
-    const answer = await pool.send(
-      signal,
-      (agent) =>
-        new Promise<import("node:http").IncomingMessage>((resolve, reject) => {
-          const sent = request(url, { agent, method, headers });
-          // Node's own option `signal` would also close a connection that another request uses by then.
-          abort = () => void sent.destroy();
-          signal?.addEventListener("abort", abort);
-          sent.on("close", () => signal?.removeEventListener("abort", abort));
-          sent.on("error", (cause) => reject(new TypeError("fetch failed", { cause })));
-          sent.on("response", resolve).end(body);
-        }),
-    );
+    const send = () =>
+      new Promise<import("node:http").IncomingMessage>((resolve, reject) => {
+        const sent = request(url, { agent: pool.agent, method, headers });
+        // Node's own option `signal` would also close a connection that another request uses by then.
+        abort = () => void sent.destroy();
+        signal?.addEventListener("abort", abort);
+        sent.on("close", () => signal?.removeEventListener("abort", abort));
+        sent.on("error", (cause: Error & { code?: string }) => {
+          const failure = new TypeError("fetch failed", { cause });
+          if (cause.code === "ECONNREFUSED") pool.failWaiting(failure);
+          reject(failure);
+        });
+        sent.on("response", resolve).end(body);
+      });
+    // A watch keeps its connection, so it would gain nothing by waiting.
+    const isWatch = headers["accept"]?.includes("text/event-stream");
+    const answer = await (isWatch ? send() : pool.inTurn(send, signal));
     const status = answer.statusCode as number;
     const hasBody = !STATUSES_WITHOUT_BODY.includes(status);
     if (!hasBody) answer.resume();
@@ -76,35 +83,39 @@ async function httpsFetch(tls: TlsTexts): Promise<typeof fetch> {
  * and waiting requests take those that become free meanwhile.
  */
 class ConnectionPool {
-  readonly #agent: Agent;
+  readonly agent: Agent;
   readonly #timers: Timers;
-  readonly #waiting = new Set<() => void>();
+  /** Each function takes a request out of the queue, and sends it unless there is a failure. */
+  readonly #waiting = new Set<(failure?: Error) => void>();
   #mayConnect = true;
 
   constructor(agent: Agent, timers: Timers) {
-    this.#agent = agent.on("free", () => this.#startWaiting());
+    this.agent = agent.on("free", () => this.#startWaiting());
     this.#timers = timers;
   }
 
-  send<T>(signal: RequestInit["signal"], request: (agent: Agent) => Promise<T>): Promise<T> {
+  inTurn<T>(send: () => Promise<T>, signal: RequestInit["signal"]): Promise<T> {
     return new Promise((resolve, reject) => {
-      const start = () => {
-        signal?.removeEventListener("abort", leave);
-        resolve(request(this.#agent));
+      const onAbort = () => leave(new Error("aborted", { cause: signal?.reason }));
+      const leave = (failure?: Error) => {
+        this.#waiting.delete(leave);
+        signal?.removeEventListener("abort", onAbort);
+        if (failure) reject(failure);
+        else resolve(send());
       };
-      const leave = () => {
-        this.#waiting.delete(start);
-        reject(signal?.reason);
-      };
-      signal?.addEventListener("abort", leave);
-      this.#waiting.add(start);
+      signal?.addEventListener("abort", onAbort);
+      this.#waiting.add(leave);
       this.#startWaiting();
     });
   }
 
+  failWaiting(failure: Error): void {
+    for (const leave of this.#waiting) leave(failure);
+  }
+
   #startWaiting(): void {
     for (const start of this.#waiting) {
-      if (!Object.values(this.#agent.freeSockets).some((free) => free?.length)) {
+      if (!Object.values(this.agent.freeSockets).some((free) => free?.length)) {
         if (!this.#mayConnect) return;
         this.#mayConnect = false;
         this.#timers.setTimeout(() => {
@@ -112,7 +123,6 @@ class ConnectionPool {
           this.#startWaiting();
         }, BETWEEN_HANDSHAKES_MS);
       }
-      this.#waiting.delete(start);
       start();
     }
   }

@@ -1,6 +1,7 @@
 /** Changes a value by compare-and-swap, and tries again if another writer was faster. */
 
 import {
+  hex,
   isJsonType,
   isRoundedInteger,
   jsonFault,
@@ -11,7 +12,7 @@ import {
 import { Deadline, pause } from "./deadline.ts";
 import { KevaError } from "./error.ts";
 import { isBinary } from "./key_target.ts";
-import type { Bytes, CallOptions, Item, KeyCalls, UpdateOptions } from "./types.ts";
+import type { Bytes, CallOptions, Item, KeyCalls, PutOptions, UpdateOptions } from "./types.ts";
 import {
   bodyOf,
   isJsonData,
@@ -29,10 +30,12 @@ type Stored = Item & { readonly key: Uint8Array };
 type Decoded = {
   readonly item: Stored;
   readonly value: unknown;
-  /** `text` is no JSON, `untyped` is JSON in a key of text, and `typed` has a type that says so. */
+  /** `text` is a string, `untyped` is JSON in a key of text, and `typed` has a type that says so. */
   readonly kind: "text" | "untyped" | "typed";
 };
 
+/** For a string such as "12", which the next update would otherwise get as a number. */
+const STRING_TYPE = "text/plain; charset=utf-8; value=string";
 const TIMEOUT_MS = 60_000;
 /** An update that takes longer lets the next one begin, so a callback that hangs stops no other. */
 const TURN_MS = 1_000;
@@ -95,7 +98,7 @@ export class Updater {
     const lifetime = !hasOwnEnd &&
       (lease !== undefined ? { lease } : expiresMs !== undefined && { expiresMs });
     try {
-      await this.#client.put(key, body, {
+      await this.#put(key, body, {
         ...options,
         ...lifetime,
         contentType,
@@ -104,7 +107,7 @@ export class Updater {
       return { value };
     } catch (error) {
       if (!(error instanceof KevaError)) throw error;
-      const isGone = error.code === "leaseMissing" && error.effect === "none";
+      const isGone = error.code === "leaseMissing" && error.effect === "none" && !hasOwnEnd;
       if (isGone || error.code === "conditionFailed") return null;
       if (error.effect === "none") throw error;
       throw new KevaError({
@@ -115,6 +118,21 @@ export class Updater {
       });
     }
   }
+
+  /** Repeats a write whose result is open, until it succeeds or the update's time is over. */
+  async #put(key: Uint8Array, body: Bytes, options: PutOptions): Promise<void> {
+    const idempotencyKey = hex(crypto.getRandomValues(new Uint8Array(16)));
+    for (let open: KevaError | undefined;; await pause(PAUSE_MS.max, options.signal)) {
+      try {
+        return void await this.#client.put(key, body, { ...options, idempotencyKey });
+      } catch (error) {
+        if (!(error instanceof KevaError)) throw error;
+        if (error.effect === "unknown") open ??= error;
+        // A late conflict leaves the result open, because a busy cluster may have forgotten the key.
+        if (!open || !error.isTemporary) throw open ?? error;
+      }
+    }
+  }
 }
 
 const MAY_HAVE_HAPPENED = "The update may have happened, so read the key before you repeat it.";
@@ -122,6 +140,7 @@ const MAY_HAVE_HAPPENED = "The update may have happened, so read the key before 
 /** Text is parsed if it is JSON, because a counter that `keva put` has set to 5 must not become 51. */
 function decode(item: Stored): Decoded {
   const [text, setting] = [readable(item).text(), settingOf(item)];
+  if (item.contentType === STRING_TYPE) return { item, value: text, kind: "text" };
   const isText = setting === text;
   let value = setting;
   try {
@@ -142,22 +161,20 @@ function decode(item: Stored): Decoded {
 
 /** A string is stored without quotes where it can be, because `keva run` would pass them on. */
 function encode(value: unknown, old: Decoded | null): { body: Bytes; contentType: string } {
+  if (typeof value === "string" && (old === null || old.kind === "text")) {
+    const usualType = (old?.item ?? bodyOf(value)).contentType;
+    return { body: value, contentType: jsonFault(value) ? usualType : STRING_TYPE };
+  }
   const json = { body: jsonText(value), contentType: JSON_TYPE };
-  const isString = typeof value === "string";
-  if (old === null) return isString && jsonFault(value) ? bodyOf(value) : json;
+  if (old === null || old.kind === "text") return json;
   const { contentType } = old.item;
   // A number that stays the same keeps its digits, as 1.10 does.
   if (typeof value === "number" && value === old.value) {
     return { body: old.item.value, contentType };
   }
-  switch (old.kind) {
-    case "text":
-      return isString ? { body: value, contentType } : json;
-    case "untyped":
-      return { body: isString && typeof old.value !== "string" ? value : json.body, contentType };
-    case "typed":
-      return isJsonType(contentType) ? { ...json, contentType } : json;
-  }
+  if (old.kind === "typed") return isJsonType(contentType) ? { ...json, contentType } : json;
+  const isRaw = typeof value === "string" && typeof old.value !== "string";
+  return { body: isRaw ? value : json.body, contentType };
 }
 
 /** JSON would silently store null for NaN, and an empty object for a Map. */

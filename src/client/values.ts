@@ -27,13 +27,13 @@ const READERS: PropertyDescriptorMap = {
  * A program may replace it by a field of its own, as in `item.text = decode(item.value)`.
  */
 function reader(name: string, read: (item: Stored) => unknown): PropertyDescriptorMap {
-  function method(this: Stored): unknown {
-    return read(this);
+  function get(this: Stored): () => unknown {
+    return () => read(this);
   }
   function set(this: Stored, value: unknown): void {
     Object.defineProperty(this, name, { value, enumerable: true, writable: true });
   }
-  return { [name]: { get: () => method, set, configurable: true } };
+  return { [name]: { get, set, configurable: true } };
 }
 
 export function readable<const T extends Stored>(item: T): T & KeyReader & ValueReader {

@@ -1,7 +1,13 @@
 /** `update`, `withLock`, `register` and `connect`, and the arguments that JavaScript can pass. */
 
 import assert from "node:assert/strict";
-import { connect, type Fetch, type KevaClient, type TestCluster } from "../../src/mod.ts";
+import {
+  connect,
+  type Fetch,
+  type KevaClient,
+  KevaError,
+  type TestCluster,
+} from "../../src/mod.ts";
 import { withCluster } from "../cli/machines.ts";
 import { until } from "../support/wait.ts";
 import { clientOf } from "./real_client.ts";
@@ -190,10 +196,21 @@ test("a put without a value, or of a Map as JSON, stores what the releases did",
 });
 
 test("an update stores a new word without quotes, and each value keeps its meaning", async (keva) => {
-  for (const [key, value] of [["a", "fast"], ["b", "5"], ["c", "none"], ["c", [1]]] as const) {
+  for (
+    const [key, value] of [["a", "fast"], ["b", "x"], ["b", "5"], ["c", "none"], ["c", [
+      1,
+    ]]] as const
+  ) {
     await keva.update(`p/${key}`, () => value);
   }
-  assert.equal((await keva.get("p/a"))?.text(), "fast");
+  assert.deepEqual(await Array.fromAsync(keva.list("p/"), ({ text }) => text()), [
+    "fast",
+    "5",
+    "[1]",
+  ]);
+  await assert.rejects(keva.update("p/a", () => 1, { timeoutMs: 20_000, ...{ lease: "1" } }), {
+    code: "leaseMissing",
+  });
   assert.equal(await keva.update("p/b", (same) => same), "5");
   assert.deepEqual((await keva.live("p/")).value, { a: "fast", b: "5", c: [1] });
 });
@@ -202,4 +219,24 @@ Deno.test("subclasses and mocks may return plain items", async () => {
   const args = ["check", `${import.meta.dirname}/plain_items.ts`];
   const { success, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
   assert.ok(success, new TextDecoder().decode(stderr));
+});
+
+test("an update whose answer is lost in an outage waits for its result", async (keva, cluster) => {
+  for (const [late, expected] of [[undefined, 1], ["conditionFailed", "unknown"]] as const) {
+    const [client, key] = [clientOf(cluster), `n/${late}`];
+    const failures = [["timeout", "unknown"], [late ?? "unreachable", "none"]] as const;
+    let calls = 0;
+    client.put = async (...given) => {
+      const [answer, failure] = [await keva.put(...given), failures[calls++]];
+      if (failure) {
+        throw new KevaError({ code: failure[0], effect: failure[1], message: "", next: "" });
+      }
+      return answer;
+    };
+    assert.equal(
+      await client.update(key, (n = 0) => n + 1).catch(({ effect }) => effect),
+      expected,
+    );
+    assert.equal((await keva.get(key))?.json(), 1);
+  }
 });

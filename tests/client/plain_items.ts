@@ -32,3 +32,9 @@ export function mockOf(item: Item): Pick<KevaClient, "get"> {
   const answer: ReturnType<KevaClient["get"]> = Promise.resolve(item);
   return { get: () => answer };
 }
+
+export async function found(client: KevaClient, cached: Item): Promise<Item[]> {
+  const items = [await client.get("a")];
+  items.push(cached);
+  return items.filter((item): item is Item => item !== null);
+}

@@ -164,6 +164,8 @@ Deno.test("on Node, a burst of calls shares its TLS connections", () =>
     await keva("policy", "add", "p,shop,a,write", "--force");
     await issue("shop");
     const program = await forNode(`${import.meta.dirname}/testdata/burst.ts`, directory);
-    const connections = Number(await run(["node", program, endpoint, directory]));
+    const connections = Number(
+      await run(["node", program, endpoint, directory, `127.0.0.1:${freePort()}`]),
+    );
     assert.ok(connections > 0 && connections < 1000, `${connections} connections for 2000 calls`);
   }));
