@@ -23,7 +23,12 @@ async function halted(t: ReturnType<typeof setting>, cluster: Cluster) {
   await t.client.put("a/A", "wrong");
   const failed = await until("a failure", () => all.find(({ text }) => /ended with 3/.test(text)));
   const others = all.filter((one) => one !== failed);
-  await allSay(others, /not restarting, because .* has failed/);
+  await allSay(
+    others,
+    new RegExp(
+      `not restarting, because ${/of (\S+) has failed/.exec(failed.text)?.[1]} has failed`,
+    ),
+  );
   return { start, all, failed, others };
 }
 

@@ -39,13 +39,13 @@ export type RestartGroupOptions = {
 export class RestartGroup {
   readonly #context: Context;
   readonly #options: RestartGroupOptions;
-  readonly #instance: string;
+  readonly instance: string;
   #failed: Registration | undefined;
 
   constructor(context: Context, options: RestartGroupOptions) {
     this.#context = context;
     this.#options = options;
-    this.#instance = `${context.hostname()}-${context.ports.random.bytes(4).toHex()}`;
+    this.instance = `${context.hostname()}-${context.ports.random.bytes(4).toHex()}`;
   }
 
   owns(key: Uint8Array): boolean {
@@ -73,7 +73,7 @@ export class RestartGroup {
 
   withTurn(signal: AbortSignal, work: (signal: AbortSignal) => Promise<void>): Promise<void> {
     const { client, ttlMs } = this.#options;
-    const options = { ttlMs, signal, value: this.#instance };
+    const options = { ttlMs, signal, value: this.instance };
     return client.withLock(this.#key("lock"), (held) => work(held.signal), options);
   }
 
@@ -90,7 +90,7 @@ export class RestartGroup {
       return `${printedKey(key.subarray(prefix.length))} has failed; correct its variables`;
     }
     const unproven = await this.#unproven(signal);
-    if (unproven === undefined || unproven.instance === this.#instance) return undefined;
+    if (unproven === undefined || unproven.instance === this.instance) return undefined;
     const left = unproven.suspects.filter(([name, digest]) =>
       this.#digest(next.variables, name) === digest &&
       next.variables.get(name) !== good.variables.get(name)
@@ -105,10 +105,10 @@ export class RestartGroup {
     await this.#options.client.update(this.#key("unproven"), (value: unknown) => {
       // What changes after a failure has not caused it.
       const former = UNPROVEN.safeParse(value).data;
-      const earlier = new Map(former?.instance === this.#instance ? former.suspects : []);
+      const earlier = new Map(former?.instance === this.instance ? former.suspects : []);
       const still = changed.filter((name) => earlier.has(name));
       return {
-        instance: this.#instance,
+        instance: this.instance,
         revision: next.revision,
         goodRevision: good.revision,
         suspects: (still.length > 0 ? still : changed)
@@ -119,7 +119,7 @@ export class RestartGroup {
 
   async reportFailure(signal: AbortSignal): Promise<void> {
     const { client, ttlMs } = this.#options;
-    this.#failed ??= await client.register(this.#key(`failed/${this.#instance}`), "", {
+    this.#failed ??= await client.register(this.#key(`failed/${this.instance}`), "", {
       ttlMs,
       signal,
       onError: ({ message }) => warn(this.#context, message),
@@ -128,7 +128,7 @@ export class RestartGroup {
 
   async reportReady({ revision }: Reading, signal: AbortSignal): Promise<void> {
     const unproven = await this.#unproven(signal);
-    if (unproven && (unproven.revision <= revision || unproven.instance === this.#instance)) {
+    if (unproven && (unproven.revision <= revision || unproven.instance === this.instance)) {
       const ifRevision = unproven.storedAt;
       await this.#options.client.delete(this.#key("unproven"), { ifRevision, signal });
     }

@@ -73,7 +73,7 @@ export class RestartsInTurn {
     if (failure) {
       warn(
         this.#context,
-        `the program has failed, so no other instance restarts: ${failure}; ` +
+        `the program of ${group.instance} has failed, so no other instance restarts: ${failure}; ` +
           `it starts again at the next change, or in ${RETRY_SECONDS} s`,
       );
       return await this.#persist(() => group.reportFailure(signal));

@@ -360,3 +360,18 @@ test("whole files and placeholders change without a warning, and edit corrects l
     c: [2],
   });
 });
+
+test("a typing mistake in an imported YAML file warns, and put corrects it", async (t) => {
+  const run = (stdin: string) => t.keva("import --prefix p --format yaml", { stdin });
+  await run("a: 20\nb: true\nc: x\nd:");
+  const stdin = "a: 3o\nb: auto\nc: z\nd: word";
+  assert.deepEqual((await run(stdin)).stderr.match(/p\/\w had/g), ["p/a had", "p/b had"]);
+  assert.match((await run(stdin)).stdout, /4 unchanged/);
+  await t.keva("put p/a 30");
+  assert.deepEqual(JSON.parse((await t.keva("export p --format json")).stdout), {
+    a: 30,
+    b: "auto",
+    c: "z",
+    d: "word",
+  });
+});

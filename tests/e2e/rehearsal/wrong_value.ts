@@ -42,7 +42,7 @@ export async function setWrongValue({ site, store }: InUse): Promise<void> {
   try {
     await until("three ready instances", () => count("is ready") === 3);
     await put("POOL 2O", "10,10", () => count("not restarting") >= 2);
-    await put("COLOUR red", "10,10", () => count("the program has failed") >= 2);
+    await put("COLOUR red", "10,10", () => count("has failed, so") >= 2);
     await put("POOL 20", "20,20,20", () => count("is ready") === 6);
   } finally {
     for (const instance of instances) instance.signalGroup("SIGTERM");
