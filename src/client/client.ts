@@ -114,7 +114,7 @@ import { checkFunction, checkWriteOptions, withKeys, withPrefix } from "./argume
 import { LiveValue } from "./live.ts";
 import { KeptKey } from "./registration.ts";
 import { Updater } from "./update.ts";
-import { bodyOf, JSON_TYPE, jsonText, notJson, readable } from "./values.ts";
+import { bodyOf, JSON_TYPE, jsonOf, jsonText, notJson, readable, STRING_TYPE } from "./values.ts";
 import { runLocked } from "./with_lock.ts";
 
 export type { Fetch };
@@ -270,6 +270,7 @@ export class KevaClient {
   async getJson<T = unknown>(key: Bytes, options: GetOptions = {}): Promise<JsonItem<T> | null> {
     const item = await this.get(key, options);
     if (item === null) return null;
+    if (item.contentType === STRING_TYPE) return { ...item, value: jsonOf(item) as T };
     try {
       // Callers expect only numbers, whereas `json()` makes a bigint of a large integer.
       const value = JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(item.value)) as T;
@@ -294,16 +295,20 @@ export class KevaClient {
     return { revision: Number(revision), existed: existed === true };
   }
 
+  // Without the type parameter, a subclass that overrides `list` would need this overload too.
+  /** The items under a prefix, by default with their values. */
+  list<Prefix extends Bytes>(
+    prefix: Prefix,
+    options?: ListOptions,
+  ): AsyncGenerator<Listed & UntypedReaders, void, void>;
   /** The items and folders at one level, in the order of their keys. */
   list(options: FolderListOptions): AsyncGenerator<ListEntry & UntypedReaders, void, void>;
   /**
    * Items in the order of their keys. They are read page by page. Each page is a consistent
-   * snapshot. Without the option `revision`, later pages may contain later writes. With a prefix as
-   * the first argument, they have their values by default.
+   * snapshot. Without the option `revision`, later pages may contain later writes.
    */
   list(
-    options?: ListOptions | Bytes,
-    more?: ListOptions,
+    options?: ListOptions,
   ): AsyncGenerator<Listed & UntypedReaders, void, void>;
   list(
     given: Partial<FolderListOptions> | Bytes = {},
@@ -382,6 +387,7 @@ export class KevaClient {
    * ends when the caller leaves the loop or aborts the signal. It throws only if no node answers at
    * the start, or if a node refuses the watch.
    */
+  watch(options?: WatchOptions): AsyncGenerator<WatchEvent & UntypedReaders, void, void>;
   watch(
     given: WatchOptions | Bytes = {},
     more?: WatchOptions,

@@ -6,6 +6,7 @@ import {
   isRoundedInteger,
   jsonFault,
   latin1Text,
+  meansString,
   printedKey,
   unlessAborted,
 } from "../base/mod.ts";
@@ -14,7 +15,6 @@ import { KevaError } from "./error.ts";
 import { isBinary } from "./key_target.ts";
 import type { Bytes, CallOptions, Item, KeyCalls, PutOptions, UpdateOptions } from "./types.ts";
 import {
-  bodyOf,
   isJsonData,
   JSON_TYPE,
   jsonOf,
@@ -22,6 +22,7 @@ import {
   notJson,
   readable,
   settingOf,
+  STRING_TYPE,
 } from "./values.ts";
 
 type Change<T> = (value: T | undefined) => T | PromiseLike<T>;
@@ -34,8 +35,6 @@ type Decoded = {
   readonly kind: "text" | "untyped" | "typed";
 };
 
-/** For a string such as "12", which the next update would otherwise get as a number. */
-const STRING_TYPE = "text/plain; charset=utf-8; value=string";
 const TIMEOUT_MS = 60_000;
 /** An update that takes longer lets the next one begin, so a callback that hangs stops no other. */
 const TURN_MS = 1_000;
@@ -161,9 +160,14 @@ function decode(item: Stored): Decoded {
 
 /** A string is stored without quotes where it can be, because `keva run` would pass them on. */
 function encode(value: unknown, old: Decoded | null): { body: Bytes; contentType: string } {
-  if (typeof value === "string" && (old === null || old.kind === "text")) {
-    const usualType = (old?.item ?? bodyOf(value)).contentType;
-    return { body: value, contentType: jsonFault(value) ? usualType : STRING_TYPE };
+  if (typeof value === "string" && !/\p{Surrogate}/u.test(value)) {
+    const type = old?.item.contentType ?? STRING_TYPE;
+    if (old?.kind === "text" && meansString(value, type) && jsonFault(value.trim())) {
+      return { body: value, contentType: type };
+    }
+    if (old?.kind !== "untyped" && !isJsonType(type)) {
+      return { body: value, contentType: STRING_TYPE };
+    }
   }
   const json = { body: jsonText(value), contentType: JSON_TYPE };
   if (old === null || old.kind === "text") return json;

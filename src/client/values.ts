@@ -9,6 +9,8 @@ import { warnOnce } from "./callbacks.ts";
 export const JSON_TYPE = "application/json";
 const BYTES_TYPE = "application/octet-stream";
 const TEXT_TYPE = "text/plain; charset=utf-8";
+/** A string that `update` has stored without quotes. Readers of JSON get it back, even if it is "12". */
+export const STRING_TYPE = `${TEXT_TYPE}; value=string`;
 
 type Stored = {
   readonly key?: Uint8Array;
@@ -57,6 +59,7 @@ function textOf(item: Stored): string {
 
 /** Reads JSON whatever its content type is, and what an import has stored in YAML or TOML. */
 export function jsonOf(item: Stored): unknown {
+  if (item.contentType === STRING_TYPE) return textOf(item);
   const text = textOf(item).replace(/^\ufeff/, "");
   try {
     const value = parseTypedValue(text, item.contentType ?? "");

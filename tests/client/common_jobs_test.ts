@@ -211,6 +211,10 @@ test("an update stores a new word without quotes, and each value keeps its meani
   await assert.rejects(keva.update("p/a", () => 1, { timeoutMs: 20_000, ...{ lease: "1" } }), {
     code: "leaseMissing",
   });
+  assert.deepEqual([(await keva.getJson("p/a"))?.value, (await keva.get("p/b"))?.json()], [
+    "fast",
+    "5",
+  ]);
   assert.equal(await keva.update("p/b", (same) => same), "5");
   assert.deepEqual((await keva.live("p/")).value, { a: "fast", b: "5", c: [1] });
 });

@@ -38,3 +38,7 @@ export async function found(client: KevaClient, cached: Item): Promise<Item[]> {
   items.push(cached);
   return items.filter((item): item is Item => item !== null);
 }
+
+export function prefixOf(options: Parameters<KevaClient["list" | "watch"]>[0]): Bytes | undefined {
+  return options?.prefix;
+}

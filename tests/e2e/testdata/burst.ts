@@ -40,7 +40,7 @@ assert.ok(new Set(refusals).size < calls.length / 2, "each call has waited for i
 
 const watches = Array.from(
   { length: 20 },
-  () => down.watch("a").next().catch((error) => error.cause),
+  () => down.watch().next().catch((error) => error.cause),
 );
 assert.equal(
   new Set(await Promise.all(watches)).size,
