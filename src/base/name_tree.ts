@@ -16,15 +16,19 @@ export class NameTree<T> {
   /** The members that were added, changed or removed. The reader of the tree clears it. */
   readonly changed = new Set<string>();
   readonly #depth: number;
+  readonly #isEmptyFolder: (value: T) => boolean;
+  /** A value such as `{}`, which keeps this folder while it has no members, and is not in their way. */
+  #placeholder: Leaf<T> | undefined;
 
-  constructor(depth = 0) {
+  constructor(isEmptyFolder: (value: T) => boolean = () => false, depth = 0) {
+    this.#isEmptyFolder = isEmptyFolder;
     this.#depth = depth;
   }
 
   set(name: string, value: T): void {
     const head = this.#folderOf(name);
     if (head !== undefined) {
-      const outer = this.members.get(head) ?? new NameTree<T>(this.#depth + 1);
+      const outer = this.members.get(head) ?? this.#newFolder();
       if (outer instanceof NameTree) {
         this.members.set(head, outer);
         this.changed.add(head);
@@ -32,6 +36,7 @@ export class NameTree<T> {
       }
       (outer.beside ??= new Set()).add(name);
     }
+    if (this.#isEmptyFolder(value) && !name.includes("/")) return this.#setPlaceholder(name, value);
     const former = this.members.get(name);
     this.changed.add(name);
     this.members.set(name, former instanceof NameTree ? { value } : { ...former, value });
@@ -46,8 +51,13 @@ export class NameTree<T> {
     const outer = head === undefined ? undefined : this.members.get(head);
     if (head !== undefined && outer instanceof NameTree) {
       if (!outer.delete(name.slice(head.length + 1))) return false;
-      if (outer.members.size === 0) this.members.delete(head);
-      this.changed.add(head);
+      this.#tidy(head, outer);
+      return true;
+    }
+    const folder = this.members.get(name);
+    if (folder instanceof NameTree && folder.#placeholder) {
+      folder.#placeholder = undefined;
+      this.#tidy(name, folder);
       return true;
     }
     (outer as Leaf<T> | undefined)?.beside?.delete(name);
@@ -56,6 +66,23 @@ export class NameTree<T> {
       this.set(other, (this.#remove(other) as Leaf<T>).value);
     }
     return leaf !== undefined;
+  }
+
+  #newFolder(): NameTree<T> {
+    return new NameTree(this.#isEmptyFolder, this.#depth + 1);
+  }
+
+  #setPlaceholder(name: string, value: T): void {
+    this.delete(name);
+    const folder = this.members.get(name) as NameTree<T> | undefined ?? this.#newFolder();
+    folder.#placeholder = { value };
+    this.members.set(name, folder);
+    this.changed.add(name);
+  }
+
+  #tidy(name: string, folder: NameTree<T>): void {
+    if (folder.members.size === 0 && !folder.#placeholder) this.members.delete(name);
+    this.changed.add(name);
   }
 
   #remove(name: string): Leaf<T> | undefined {
@@ -75,7 +102,8 @@ export class NameTree<T> {
   *#entries(path: string): Generator<[string, T]> {
     for (const [name, member] of this.members) {
       if (member instanceof NameTree) yield* member.#entries(`${path}${name}/`);
-      else yield [path + name, member.value];
+      const leaf = member instanceof NameTree ? member.#placeholder : member;
+      if (leaf) yield [path + name, leaf.value];
     }
   }
 }

@@ -18,6 +18,7 @@ import {
 } from "./transactions.ts";
 import type { KeyCalls, Live, LiveOptions } from "./types.ts";
 import { settingOf } from "./values.ts";
+import { typeNameOf } from "./key_target.ts";
 
 type Client = FollowingClient & KeyCalls;
 type Options<T> = LiveOptions<T> & {
@@ -35,7 +36,7 @@ export class LiveValue<T> implements Live<T> {
   readonly #options: Options<T>;
   readonly #prefix: Uint8Array;
   readonly #ended = new AbortController();
-  #tree = new NameTree<unknown>();
+  #tree = new NameTree(isEmptyObject);
   /** The names whose values cannot be parsed. */
   readonly #broken = new Map<string, KevaError>();
   #invalid: KevaError | undefined;
@@ -94,7 +95,7 @@ export class LiveValue<T> implements Live<T> {
   async #apply({ revision, isAll, changes }: Batch): Promise<void> {
     if (isAll) {
       if (changes.length === 0) await this.#checkEmpty();
-      this.#tree = new NameTree();
+      this.#tree = new NameTree(isEmptyObject);
       this.#broken.clear();
     }
     this.#outage = undefined;
@@ -170,4 +171,8 @@ export class LiveValue<T> implements Live<T> {
     const { onError = warnOnConsole } = this.#options;
     void notify(() => onError(error));
   }
+}
+
+function isEmptyObject(value: unknown): boolean {
+  return typeNameOf(value) === "Object" && Object.keys(value as object).length === 0;
 }

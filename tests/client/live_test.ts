@@ -135,7 +135,7 @@ Deno.test("a live object goes on after an outage, a reset and a refused token", 
 
 Deno.test("the object does not depend on the order of the changes, and has every name", () => {
   const name = fc.string({ unit: fc.constantFrom("a", "b", "/", "a/"), maxLength: 4 });
-  const flat = (value: unknown, path: string): unknown[] =>
+  const flat = (value: unknown, path: string): unknown[][] =>
     typeof value === "object"
       ? Object.entries(value!).flatMap(([name, one]) => flat(one, `${path}/${name}`))
       : [[path.slice(1), value]];
@@ -143,7 +143,9 @@ Deno.test("the object does not depend on the order of the changes, and has every
     fc.property(
       fc.array(fc.tuple(name, fc.option(fc.nat(9), { freq: 2 })), { maxLength: 80, size: "max" }),
       (changes) => {
-        const [tree, fresh, model] = [new NameTree(), new NameTree(), new Map<string, number>()];
+        const isEmptyFolder = (value: unknown) => Number(value) % 3 === 0;
+        const newTree = () => new NameTree(isEmptyFolder);
+        const [tree, fresh, model] = [newTree(), newTree(), new Map<string, number>()];
         for (const [name, value] of changes) {
           if (value === null) assert.equal(tree.delete(name), model.delete(name));
           else for (const one of [tree, model]) one.set(name, value);
@@ -151,7 +153,9 @@ Deno.test("the object does not depend on the order of the changes, and has every
         }
         for (const entry of [...model].sort()) fresh.set(...entry);
         assert.deepEqual(snapshotOf(tree), snapshotOf(fresh));
-        assert.deepEqual(flat(snapshotOf(tree), "").sort(), [...model].sort());
+        const values = (all: unknown[][]) =>
+          all.filter(([, value]) => !isEmptyFolder(value)).sort();
+        assert.deepEqual(values(flat(snapshotOf(tree), "")), values([...model]));
       },
     ),
     { seed: 72, numRuns: 500 },

@@ -6,7 +6,6 @@ import {
   concat,
   decodeTextFile,
   limits,
-  literalOf,
   printedKey,
   usageError,
   utf8,
@@ -78,7 +77,7 @@ export async function readImportSource(
 
 function replacementOf(
   stored: Stored,
-  item: Stored,
+  item: Omit<Entry, "name">,
   { format, warn }: { format: ConfigurationFormat; warn: (warning: string) => void },
 ): Stored {
   const isSame = bytesEqual(stored.value, item.value);
@@ -86,7 +85,7 @@ function replacementOf(
     return isSame ? stored : withKeptType(stored, item, warn);
   }
   if (isExportOf(TREE_FORMATS[format], stored, item)) return stored;
-  if (format === "yaml" && !isSame && mayBeMistyped(stored, item)) {
+  if (item.isUnquoted && !isSame && jsonOfStored(stored) !== "null") {
     return withKeptType(stored, item, warn);
   }
   if (item.contentType !== TEXT_TYPE || typedValue(stored) !== undefined) return item;
@@ -94,13 +93,6 @@ function replacementOf(
   // An export writes a JSON document as a string.
   const next = { ...item, contentType: stored.contentType };
   return jsonOfStored(next)?.startsWith("{") ? next : item;
-}
-
-/** YAML needs no quotes, so it reads a mistyped number or boolean, such as `3o`, as a string. */
-function mayBeMistyped(stored: Stored, item: Stored): boolean {
-  const word = new TextDecoder().decode(item.value);
-  return item.contentType === TEXT_TYPE && /^\w[\w.,+-]*$/.test(word) &&
-    literalOf(word, "yaml") === undefined && jsonOfStored(stored) !== "null";
 }
 
 async function entriesOf(

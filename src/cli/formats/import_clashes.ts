@@ -4,6 +4,8 @@ import { printedKey } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import type { Change } from "./import_changes.ts";
 import { variableName } from "./variable_name.ts";
+import type { Stored } from "./entry.ts";
+import { jsonOfStored } from "./kept_type.ts";
 
 /** A prefix with more keys is not the configuration of one program, and its rest is not searched. */
 const KEYS_MAX = 10_000;
@@ -28,12 +30,16 @@ export async function clashesOf(
     if (error instanceof KevaError && error.status === 403) return [];
     throw error;
   });
+  const placeholders = new Set<string>();
+  for (const { key } of stored.filter(({ key }) => folders.has(nameOf(key)))) {
+    if (isEmptyMapping(await client.get(key))) placeholders.add(nameOf(key));
+  }
   return stored.flatMap(({ key }) => {
     const name = nameOf(key);
     const nested = folders.get(name) ??
       foldersOf(name).map((folder) => names.get(folder)).find(Boolean);
     const other = nested ?? variables.get(variableName(name));
-    if (other === undefined || names.has(name)) return [];
+    if (other === undefined || names.has(name) || placeholders.has(name)) return [];
     const harm = nested
       ? "cannot be nested in exports and live objects"
       : "become one variable, so keva run refuses them";
@@ -41,6 +47,10 @@ export async function clashesOf(
       printedKey(other)
     } ${harm}; delete the first, or use --prune`;
   });
+}
+
+function isEmptyMapping(item: Stored | null): boolean {
+  return item !== null && jsonOfStored(item) === "{}";
 }
 
 function foldersOf(name: string): string[] {

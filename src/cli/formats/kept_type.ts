@@ -56,6 +56,8 @@ export function withKeptType(old: Stored, given: Stored, warn: (warning: string)
         Number(after)
       }; --content-type text/plain keeps it as written`,
     );
+  } else if (after !== undefined && isBoolean(before) && !isBoolean(after)) {
+    warn("was a boolean, and is none any more; if that is a mistake, put true or false");
   }
   return chosen;
 }
@@ -64,6 +66,10 @@ export function withKeptType(old: Stored, given: Stored, warn: (warning: string)
 function isFile({ value, contentType }: Stored): boolean {
   const text = new TextDecoder().decode(value);
   return contentType !== YAML_TYPE || (/\n|: /.test(text) && !/^\s*[[{"]/.test(text));
+}
+
+function isBoolean(json: string | undefined): boolean {
+  return json === "true" || json === "false";
 }
 
 function isRespelled(text: string, json: string): boolean {

@@ -44,7 +44,7 @@ export function readNested(format: TreeFormat, text: string, options: FileOption
       throw new FormatError(line, `line ${first.line} has the key ${name} too; remove one of them`);
     }
     const entry = { name, line, ...storedValue(format, value, line) };
-    entries.set(name, entry);
+    entries.set(name, "isUnquoted" in value ? { ...entry, isUnquoted: true } : entry);
     names.set(name, null);
     for (const doubt of new Set(doubtsOf(value, format.syntax))) {
       options.warn(line, `${name} ${doubt}`);
@@ -137,7 +137,9 @@ export function writeNested(
   entries: readonly Entry[],
   { warn }: WriteOptions,
 ): string {
-  const root = new NameTree<Tree | undefined>();
+  const root = new NameTree<Tree | undefined>((tree) =>
+    tree?.kind === "mapping" && tree.members.size === 0
+  );
   for (const entry of entries) {
     const warnings = new Set<string>();
     root.set(entry.name, exportedValue(format, entry, (warning) => warnings.add(warning)));

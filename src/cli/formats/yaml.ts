@@ -107,7 +107,8 @@ class Reader {
     if (!isScalar(node)) return { kind: "list", items: node.items.map((one) => this.treeOf(one)) };
     const text = node.source;
     const isString = tag === undefined ? node.type !== "PLAIN" : tag.endsWith(":str");
-    return { kind: !isString && isLiteral(text) ? "literal" : "string", text };
+    if (isString) return { kind: "string", text };
+    return isLiteral(text) ? { kind: "literal", text } : { kind: "string", text, isUnquoted: true };
   }
 
   #mappingOf({ items }: YAMLMap.Parsed): Mapping {

@@ -315,7 +315,7 @@ test("the correction of a typing mistake has its type again", async (t) => {
 
 test("an import names the old keys that are in the way of new ones", async (t) => {
   const run = (stdin: string) => t.keva("import --prefix p --format yaml", { stdin });
-  await run("db: {pool: 1}\nlimits: {}");
+  await run("db: {pool: 1}\nlimits: none");
   assert.match(
     (await run("DB_POOL: 2\nlimits: {cpu: 1}")).stderr,
     /db.pool and the new p.DB_POOL become[^]*limits and the new p.limits.cpu cannot/,
@@ -363,8 +363,8 @@ test("whole files and placeholders change without a warning, and edit corrects l
 
 test("a typing mistake in an imported YAML file warns, and put corrects it", async (t) => {
   const run = (stdin: string) => t.keva("import --prefix p --format yaml", { stdin });
-  await run("a: 20\nb: true\nc: x\nd:");
-  const stdin = "a: 3o\nb: auto\nc: z\nd: word";
+  await run("a: 20\nb: true\nc: 1\nd:");
+  const stdin = "a: -3o\nb: auto\nc: 'z'\nd: word";
   assert.deepEqual((await run(stdin)).stderr.match(/p\/\w had/g), ["p/a had", "p/b had"]);
   assert.match((await run(stdin)).stdout, /4 unchanged/);
   await t.keva("put p/a 30");
@@ -374,4 +374,15 @@ test("a typing mistake in an imported YAML file warns, and put corrects it", asy
     c: "z",
     d: "word",
   });
+});
+
+test("an empty mapping takes members, and a boolean warns if it becomes a number", async (t) => {
+  const run = (stdin: string) => t.keva("import --prefix p --format yaml", { stdin });
+  await run("flags: {}\nlabels: {}");
+  assert.doesNotMatch((await run("flags: {beta: true}")).stderr, /warning/);
+  assert.match((await t.keva("put p/flags/beta 0")).stderr, /was a boolean/);
+  await using live = await t.client.live("p/");
+  for (const value of [live.value, JSON.parse((await t.keva("export p --format json")).stdout)]) {
+    assert.deepEqual(value, { flags: { beta: 0 }, labels: {} });
+  }
 });
