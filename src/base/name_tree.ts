@@ -17,7 +17,7 @@ export class NameTree<T> {
   readonly changed = new Set<string>();
   readonly #depth: number;
   readonly #isEmptyFolder: (value: T) => boolean;
-  /** A value such as `{}`, which keeps this folder while it has no members, and is not in their way. */
+  /** A value such as `{}` under the name of this folder, which keeps it even without members. */
   #placeholder: Leaf<T> | undefined;
 
   constructor(isEmptyFolder: (value: T) => boolean = () => false, depth = 0) {

@@ -127,7 +127,7 @@ export class Updater {
       } catch (error) {
         if (!(error instanceof KevaError)) throw error;
         if (error.effect === "unknown") open ??= error;
-        // A late conflict leaves the result open, because a busy cluster may have forgotten the key.
+        // A late conflict leaves the result open, because a busy cluster may have forgotten the first attempt.
         if (!open || !error.isTemporary) throw open ?? error;
       }
     }
@@ -158,27 +158,27 @@ function decode(item: Stored): Decoded {
   return { item, value, kind: isText ? "untyped" : "typed" };
 }
 
-/** A string is stored without quotes where it can be, because `keva run` would pass them on. */
 function encode(value: unknown, old: Decoded | null): { body: Bytes; contentType: string } {
-  if (typeof value === "string" && !/\p{Surrogate}/u.test(value)) {
-    const type = old?.item.contentType ?? STRING_TYPE;
-    if (old?.kind === "text" && meansString(value, type) && jsonFault(value.trim())) {
-      return { body: value, contentType: type };
-    }
-    if (old?.kind !== "untyped" && !isJsonType(type)) {
-      return { body: value, contentType: STRING_TYPE };
-    }
+  const hadQuotes = typeof old?.value === "string" && old.kind !== "text";
+  // `keva run` would pass quotes on to its program. Only JSON can hold half of a character.
+  if (typeof value === "string" && !hadQuotes && !/\p{Surrogate}/u.test(value)) {
+    return {
+      body: value,
+      contentType: old && fitsType(value, old) ? old.item.contentType : STRING_TYPE,
+    };
   }
-  const json = { body: jsonText(value), contentType: JSON_TYPE };
-  if (old === null || old.kind === "text") return json;
-  const { contentType } = old.item;
   // A number that stays the same keeps its digits, as 1.10 does.
-  if (typeof value === "number" && value === old.value) {
-    return { body: old.item.value, contentType };
+  if (typeof value === "number" && value === old?.value) {
+    return { body: old.item.value, contentType: old.item.contentType };
   }
-  if (old.kind === "typed") return isJsonType(contentType) ? { ...json, contentType } : json;
-  const isRaw = typeof value === "string" && typeof old.value !== "string";
-  return { body: isRaw ? value : json.body, contentType };
+  const keepsType = old !== null && (old.kind === "untyped" || isJsonType(old.item.contentType));
+  return { body: jsonText(value), contentType: keepsType ? old.item.contentType : JSON_TYPE };
+}
+
+/** Whether a key keeps its type for this text. A counter in a key of text does so for `String(n + 1)`. */
+function fitsType(text: string, { kind, item }: Decoded): boolean {
+  if (kind !== "text") return kind === "untyped";
+  return meansString(text, item.contentType) && jsonFault(text.trim()) !== undefined;
 }
 
 /** JSON would silently store null for NaN, and an empty object for a Map. */

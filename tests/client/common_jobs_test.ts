@@ -197,7 +197,7 @@ test("a put without a value, or of a Map as JSON, stores what the releases did",
 
 test("an update stores a new word without quotes, and each value keeps its meaning", async (keva) => {
   for (
-    const [key, value] of [["a", "fast"], ["b", "x"], ["b", "5"], ["c", "none"], ["c", [
+    const [key, value] of [["a", 1], ["a", "fast"], ["b", "x"], ["b", "5"], ["c", "none"], ["c", [
       1,
     ]]] as const
   ) {

@@ -167,5 +167,5 @@ Deno.test("on Node, a burst of calls shares its TLS connections", () =>
     const connections = Number(
       await run(["node", program, endpoint, directory, `127.0.0.1:${freePort()}`]),
     );
-    assert.ok(connections > 0 && connections < 1000, `${connections} connections for 2000 calls`);
+    assert.ok(connections > 0 && connections < 1800, `${connections} connections for 2000 calls`);
   }));

@@ -77,7 +77,7 @@ export async function readImportSource(
 
 function replacementOf(
   stored: Stored,
-  item: Omit<Entry, "name">,
+  item: Stored,
   { format, warn }: { format: ConfigurationFormat; warn: (warning: string) => void },
 ): Stored {
   const isSame = bytesEqual(stored.value, item.value);
@@ -85,8 +85,10 @@ function replacementOf(
     return isSame ? stored : withKeptType(stored, item, warn);
   }
   if (isExportOf(TREE_FORMATS[format], stored, item)) return stored;
-  if (item.isUnquoted && !isSame && jsonOfStored(stored) !== "null") {
-    return withKeptType(stored, item, warn);
+  // The file decides the type, but YAML reads a mistyped number, such as `3o`, as a string.
+  const wasNumberOrBoolean = /^(true|false|-?\d)/.test(jsonOfStored(stored) ?? "");
+  if (wasNumberOrBoolean && item.contentType === TEXT_TYPE) {
+    warn("becomes a string; if that is a mistake, correct the file and import it again");
   }
   if (item.contentType !== TEXT_TYPE || typedValue(stored) !== undefined) return item;
   if (isSame) return stored;

@@ -10,8 +10,6 @@ export type Entry = Stored & {
   /** The key without the prefix. */
   readonly name: string;
   readonly line?: number | undefined;
-  /** YAML needs no quotes, so such a string may be a mistyped number or boolean, as `3o` is. */
-  readonly isUnquoted?: true;
 };
 
 /** Reports something in a file that its author may have meant differently. */

@@ -30,14 +30,18 @@ export async function clashesOf(
     if (error instanceof KevaError && error.status === 403) return [];
     throw error;
   });
-  const placeholders = new Set<string>();
+  const placeholders = new Set(
+    changes.filter(({ item }) => isEmptyMapping(item ?? null)).map(({ key }) => nameOf(key)),
+  );
   for (const { key } of stored.filter(({ key }) => folders.has(nameOf(key)))) {
     if (isEmptyMapping(await client.get(key))) placeholders.add(nameOf(key));
   }
   return stored.flatMap(({ key }) => {
     const name = nameOf(key);
     const nested = folders.get(name) ??
-      foldersOf(name).map((folder) => names.get(folder)).find(Boolean);
+      foldersOf(name).filter((folder) => !placeholders.has(folder)).map((folder) =>
+        names.get(folder)
+      ).find(Boolean);
     const other = nested ?? variables.get(variableName(name));
     if (other === undefined || names.has(name) || placeholders.has(name)) return [];
     const harm = nested

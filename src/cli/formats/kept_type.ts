@@ -57,7 +57,7 @@ export function withKeptType(old: Stored, given: Stored, warn: (warning: string)
       }; --content-type text/plain keeps it as written`,
     );
   } else if (after !== undefined && isBoolean(before) && !isBoolean(after)) {
-    warn("was a boolean, and is none any more; if that is a mistake, put true or false");
+    warn("was a boolean, but the new value is not; if that is a mistake, put true or false");
   }
   return chosen;
 }

@@ -44,7 +44,7 @@ export function readNested(format: TreeFormat, text: string, options: FileOption
       throw new FormatError(line, `line ${first.line} has the key ${name} too; remove one of them`);
     }
     const entry = { name, line, ...storedValue(format, value, line) };
-    entries.set(name, "isUnquoted" in value ? { ...entry, isUnquoted: true } : entry);
+    entries.set(name, entry);
     names.set(name, null);
     for (const doubt of new Set(doubtsOf(value, format.syntax))) {
       options.warn(line, `${name} ${doubt}`);

@@ -5,7 +5,7 @@ import type { WarnOfLine } from "./entry.ts";
 
 export type Tree =
   /** A literal is a value that is no string, such as `007`, `no` or a date. */
-  | { readonly kind: "string" | "literal"; readonly text: string; readonly isUnquoted?: true }
+  | { readonly kind: "string" | "literal"; readonly text: string }
   | { readonly kind: "list"; readonly items: Tree[] }
   | Mapping;
 

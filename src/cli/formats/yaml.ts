@@ -107,8 +107,7 @@ class Reader {
     if (!isScalar(node)) return { kind: "list", items: node.items.map((one) => this.treeOf(one)) };
     const text = node.source;
     const isString = tag === undefined ? node.type !== "PLAIN" : tag.endsWith(":str");
-    if (isString) return { kind: "string", text };
-    return isLiteral(text) ? { kind: "literal", text } : { kind: "string", text, isUnquoted: true };
+    return { kind: !isString && isLiteral(text) ? "literal" : "string", text };
   }
 
   #mappingOf({ items }: YAMLMap.Parsed): Mapping {

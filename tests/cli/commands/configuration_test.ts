@@ -361,13 +361,16 @@ test("whole files and placeholders change without a warning, and edit corrects l
   });
 });
 
-test("a typing mistake in an imported YAML file warns, and put corrects it", async (t) => {
+test("a typing mistake in an imported YAML file warns, and the file corrects it", async (t) => {
   const run = (stdin: string) => t.keva("import --prefix p --format yaml", { stdin });
-  await run("a: 20\nb: true\nc: 1\nd:");
+  await run("a: 20\nb: true\nc: x\nd:");
   const stdin = "a: -3o\nb: auto\nc: 'z'\nd: word";
-  assert.deepEqual((await run(stdin)).stderr.match(/p\/\w had/g), ["p/a had", "p/b had"]);
+  assert.deepEqual((await run(stdin)).stderr.match(/p\/\w becomes/g), [
+    "p/a becomes",
+    "p/b becomes",
+  ]);
   assert.match((await run(stdin)).stdout, /4 unchanged/);
-  await t.keva("put p/a 30");
+  await run("a: 30");
   assert.deepEqual(JSON.parse((await t.keva("export p --format json")).stdout), {
     a: 30,
     b: "auto",
@@ -380,6 +383,8 @@ test("an empty mapping takes members, and a boolean warns if it becomes a number
   const run = (stdin: string) => t.keva("import --prefix p --format yaml", { stdin });
   await run("flags: {}\nlabels: {}");
   assert.doesNotMatch((await run("flags: {beta: true}")).stderr, /warning/);
+  await t.client.delete("p/flags");
+  assert.doesNotMatch((await run("flags: {}")).stderr, /warning/);
   assert.match((await t.keva("put p/flags/beta 0")).stderr, /was a boolean/);
   await using live = await t.client.live("p/");
   for (const value of [live.value, JSON.parse((await t.keva("export p --format json")).stdout)]) {
