@@ -15,6 +15,7 @@ import { KevaError } from "./error.ts";
 import { isBinary } from "./key_target.ts";
 import type { Bytes, CallOptions, Item, KeyCalls, PutOptions, UpdateOptions } from "./types.ts";
 import {
+  invalidValue,
   isJsonData,
   JSON_TYPE,
   jsonOf,
@@ -89,6 +90,7 @@ export class Updater {
     const old = item && decode({ ...item, key });
     const value = await unlessAborted(Promise.resolve(change(old?.value as T)), signal);
     checkResult(key, value);
+    if (old) await unlessAborted(checkReading(old, change, value), signal);
     const { body, contentType } = encode(value, old);
     const { lease, expiresMs, revision: ifRevision = 0 } = item ?? {};
     const hasOwnEnd = ["ttl", "ttlMs", "expiresMs", "lease"].some((name) =>
@@ -175,10 +177,31 @@ function encode(value: unknown, old: Decoded | null): { body: Bytes; contentType
   return { body: jsonText(value), contentType: keepsType ? old.item.contentType : JSON_TYPE };
 }
 
-/** Whether a key keeps its type for this text. A counter in a key of text does so for `String(n + 1)`. */
+/** Whether a key keeps its type for this text. A counter in a key of text stays a counter. */
 function fitsType(text: string, { kind, item }: Decoded): boolean {
   if (kind !== "text") return kind === "untyped";
   return meansString(text, item.contentType) && jsonFault(text.trim()) !== undefined;
+}
+
+/**
+ * Text such as 1.10 may be a number or a version. If a function makes a string of the number, it may
+ * have expected the text, so its result counts only if it is the same for both.
+ */
+async function checkReading<T>(
+  { item, kind, value }: Decoded,
+  change: Change<T>,
+  result: T,
+): Promise<void> {
+  const isGuess = kind === "untyped" && ["number", "boolean"].includes(typeof value);
+  if (!isGuess || typeof result !== "string") return;
+  const text = readable(item).text().trim();
+  if (await Promise.resolve(text as T).then(change).catch(() => result) === result) return;
+  throw invalidValue(
+    `${
+      printedKey(item.key)
+    } may be a string or a ${typeof value}, and the update differs for them, so nothing was stored`,
+    `Return a ${typeof value}, or use get and put with ifRevision.`,
+  );
 }
 
 /** JSON would silently store null for NaN, and an empty object for a Map. */

@@ -244,3 +244,10 @@ test("an update whose answer is lost in an outage waits for its result", async (
     assert.equal((await keva.get(key))?.json(), 1);
   }
 });
+
+test("an update does not guess whether 1.10 is a version", async (keva) => {
+  await keva.put("tag", "1.10");
+  await assert.rejects(keva.update("tag", (tag) => `${tag}-rc`), { code: "valueInvalid" });
+  assert.equal(await keva.update("tag", (n) => (n * 2).toFixed(2)), "2.20");
+  assert.equal(await keva.update("tag", (n) => n.toFixed(1)), "2.2");
+});

@@ -89,7 +89,8 @@ function retyped(old: Stored, given: Stored): Stored | undefined {
     const after = jsonOfStored({ value, contentType });
     if (after === undefined) continue;
     // An empty placeholder says nothing of its type, so a password such as 007 stays as it is.
-    return before === "null" && isRespelled(text.value, after) ? undefined : { value, contentType };
+    const mayBeText = isRespelled(text.value, after) || after === `"${text.value}"`;
+    return before === "null" && mayBeText ? undefined : { value, contentType };
   }
   // In YAML a word is a string. So a typing mistake is stored, and its correction has a type again.
   const isOneLine = !text.value.includes("\n");

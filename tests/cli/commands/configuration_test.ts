@@ -300,6 +300,9 @@ test("digits that fill an empty placeholder stay as they are", async (t) => {
     pin: "007",
     port: 80,
   });
+  await t.keva("import --prefix q --format yaml", { stdin: "pin:" });
+  await t.keva("put q/pin 0189");
+  assert.equal((await t.keva("export q --format yaml")).stdout, 'pin: "0189"\n');
 });
 
 test("the correction of a typing mistake has its type again", async (t) => {
