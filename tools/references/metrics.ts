@@ -8,12 +8,12 @@ import { FakeReplica } from "../../tests/support/fake_replica.ts";
 import { code, generatedFrom, table } from "./markdown.ts";
 
 const INTRODUCTION =
-  `Every node answers \`GET /metrics\` in the text format of Prometheus. If clients
-are authenticated, this needs the [permission](security.md#policy) \`inspect\`.
-[Monitoring](operations.md#monitoring) has alerts and a dashboard for them.
+  `Every node serves \`GET /metrics\` for [Prometheus](operations.md#monitoring). Authenticated
+clients need the [permission](security.md#policy) \`inspect\`.
 
-Counters begin at 0 when the node starts. A metric has no value while that is unknown, such as the age of
-a backup before the first one. Labels never contain keys.`;
+Unless marked otherwise, metrics that end in \`_total\` are counters, and the rest are gauges. Counters
+restart with the node. Unknown values are omitted, such as the backup age before the first backup. Labels
+never contain keys.`;
 
 /** Labels of which every node reports all values. */
 const ENUMERATED = ["role", "kind"];
@@ -32,8 +32,19 @@ export function metricsPage(): string {
 
 function tableOf(all: readonly Family[]): string {
   const rows = all.toSorted((a, b) => a.name < b.name ? -1 : 1)
-    .map((family) => [code(family.name), family.type, labelsOf(family), family.help]);
-  return table(["metric", "type", "labels", "meaning"], rows);
+    .map((family) => [nameOf(family), meaningOf(family)]);
+  return table(["metric", "meaning"], rows);
+}
+
+/** Adds the type unless the name implies it. */
+function nameOf({ name, type }: Family): string {
+  const implied = name.endsWith("_total") ? "counter" : "gauge";
+  return type === implied ? code(name) : `${code(name)} (${type})`;
+}
+
+function meaningOf(family: Family): string {
+  const labels = labelsOf(family);
+  return labels === "" ? family.help : `${family.help} Labels: ${labels}.`;
 }
 
 /** Those of a leader that has a certificate and has answered a request, so that none is left out. */
@@ -50,7 +61,7 @@ function labelsOf({ samples }: Family): string {
   names.delete("le");
   return [...names].map((name) =>
     ENUMERATED.includes(name)
-      ? `${code(name)}: ${samples.map(({ labels }) => labels[name]).join(", ")}`
+      ? `${code(name)} (${samples.map(({ labels }) => labels[name]).join(", ")})`
       : code(name)
   ).join(", ");
 }

@@ -32,11 +32,11 @@ const SMALL: readonly Line[] = [
   { label: "memory without keys, MiB", row: "memory per node, no keys: RSS MiB" },
   { label: "memory with 100,000 keys, MiB", row: "memory per node, 100,000 keys: RSS MiB" },
   {
-    label: "the same on one node alone, MiB",
+    label: "memory, 100,000 keys, single node, MiB",
     row: "one node, right after 100,000 writes: RSS MiB",
   },
   {
-    label: "p99 with a snapshot every 2 s ÷ without",
+    label: "p99 slowdown with snapshots every 2 s",
     row: "writes at 1,000/s: p99 with to without snapshots",
   },
 ];
@@ -44,7 +44,7 @@ const SMALL: readonly Line[] = [
 const LARGE: readonly Line[] = [
   { label: "writes/s at full speed", row: "full speed, writes/s", better: "more", inChart: true },
   { label: "longest pause at full speed, ms", row: "full speed, longest pause ms" },
-  { label: "fixed rate: writes/s asked", row: "fixed rate, planned writes/s", better: "neither" },
+  { label: "fixed rate: writes/s offered", row: "fixed rate, planned writes/s", better: "neither" },
   { label: "fixed rate: writes/s reached", row: "fixed rate, writes/s", better: "neither" },
   { label: "fixed rate: p99, ms", row: "fixed rate, p99 ms", inChart: true },
   { label: "failed writes", row: "failed writes" },
@@ -54,17 +54,17 @@ const LARGE: readonly Line[] = [
     row: "peak RSS MiB without file pages",
     inChart: true,
   },
-  { label: "the same while a snapshot is sent", row: "sending a snapshot, peak MiB" },
-  { label: "the same while one is received", row: "receiving a snapshot, peak MiB" },
-  { label: "bytes to disk for each byte", row: "bytes on disk for each byte", inChart: true },
+  { label: "peak sending a snapshot, MiB", row: "sending a snapshot, peak MiB" },
+  { label: "peak receiving a snapshot, MiB", row: "receiving a snapshot, peak MiB" },
+  { label: "write amplification", row: "bytes on disk for each byte", inChart: true },
   { label: "disk space, MiB", row: "disk MiB" },
-  { label: "of this: values", row: "disk MiB, values" },
-  { label: "of this: history", row: "disk MiB, history" },
-  { label: "of this: log and snapshots", row: "disk MiB, log and checkpoints" },
+  { label: "disk: values", row: "disk MiB, values" },
+  { label: "disk: history", row: "disk MiB, history" },
+  { label: "disk: log and snapshots", row: "disk MiB, log and checkpoints" },
   { label: "restart, s", row: "restart, s", inChart: true },
   { label: "reads/s", row: "reads/s", better: "more" },
   { label: "reads/s, cold page cache", row: "cold page cache, reads/s", better: "more" },
-  { label: "p99 of these, ms", row: "cold page cache, p99 ms" },
+  { label: "cold reads: p99, ms", row: "cold page cache, p99 ms" },
 ];
 
 /** The unit of a row in the report. The README shows milliseconds as seconds. */
@@ -87,6 +87,10 @@ const HEADLINES: Readonly<Record<string, readonly [row: string, unit: Unit]>> = 
 };
 
 const NONE = "–";
+
+/** Replaces the note of the bench, for readers who do not know the build. */
+const LAUNCHER = "Keva ran through a [launcher script](../CONTRIBUTING.md#the-build), " +
+  "which starts slower and takes more memory than the single binary.";
 
 type Pages = { readonly readme: string; readonly page: string };
 
@@ -150,7 +154,7 @@ function runOf({ commit, commands, targets, machine, notes }: Report): string {
     `**Machine:** ${cores} cores (${cpu}), ${Math.round(memoryBytes / 2 ** 30)} GiB, ` +
     `Linux ${parseFloat(kernel)}, ${syncMs.toFixed(2)} ms for a sync.`,
     `**Command:** ${commands.map(code).join(", then ")}`,
-    ...notes,
+    ...notes.map((note) => note.replace(/^Keva is a launcher here.*/, LAUNCHER)),
   ].map((line) => `- ${line}`).join("\n");
 }
 

@@ -7,10 +7,11 @@ import { allowedKeysAt, type Setting, settings } from "../../src/config/schema.t
 import { code, generatedFrom, table } from "./markdown.ts";
 import { bytesText } from "../../src/base/mod.ts";
 
-const INTRODUCTION = `All settings of \`keva.toml\`. [keva.toml.example](../keva.toml.example) is a
-file to start from, and [Configuration](cluster.md#configuration) says how to set them by variables and
-flags: \`limits.value_bytes_max\` is \`value_bytes_max\` under \`[limits]\`, or
-\`KEVA_LIMITS_VALUE_BYTES_MAX\`. Sizes may have a unit, as in \`"2GiB"\` or \`"500MB"\`; \`G\` and \`M\` alone mean GiB and MiB. Paths have 1 to 1024
+const INTRODUCTION =
+  `In \`keva.toml\` ([example](../keva.toml.example)), \`log.level\` is \`level\` under
+\`[log]\`. [Variables and flags](cluster.md#configuration) override the file.
+
+Sizes may have a unit, as in \`"2GiB"\` or \`"500MB"\`; \`G\` and \`M\` alone mean GiB and MiB. Paths have 1 to 1024
 visible characters. Times take the units m, h, d, w and y.`;
 
 /** Quoted values, the empty list, variables, URLs, and names of settings and files. */
@@ -26,7 +27,7 @@ export function settingsPage(example: string): string {
       defaultOf(setting),
       allowedOf(setting),
     ]);
-    const heading = name === "" ? "Above the first table" : code(`[${name}]`);
+    const heading = name === "" ? "Top level" : code(`[${name}]`);
     return `## ${heading}\n\n${table(["setting", "meaning", "default", "allowed"], rows)}`;
   });
   const [top, ...tables] = sections;
