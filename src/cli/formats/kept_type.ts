@@ -64,11 +64,10 @@ export function withKeptType(old: Stored, given: Stored, warn: (warning: string)
     warn("is empty, which programs get as null; --content-type text/plain makes it a string");
   } else if (after !== undefined && fault && syntax === "json") {
     warn("is not JSON, and is read as a list of YAML");
-  } else if (after !== undefined && isString(before) && isRespelled(text, after)) {
+  } else if (kindOf(chosen) === "a number" && (isString(before) || before === "null")) {
     warn(
-      `was a string, and is now the number ${
-        Number(after)
-      }; --content-type text/plain keeps it as written`,
+      `was ${kindOf(old)}, and is now the number ${Number(after)}; ` +
+        "--content-type text/plain keeps it as written",
     );
   } else warnOfOtherKind(old, chosen, warn);
   return chosen;

@@ -426,3 +426,11 @@ test("a new flag beside imported ones warns that it is a string", async (t) => {
     assert.equal((await t.keva(`put ${line}`)).stderr, "");
   }
 });
+
+test("digits warn when they become a number in place of null or a string", async (t) => {
+  await t.keva("import --prefix p --format yaml", { stdin: "pin:\ndebug: true" });
+  assert.match((await t.keva("put p/pin 1234")).stderr, /was null, and is now the number 1234/);
+  assert.equal((await t.keva("put p/pin 1235")).stderr, "");
+  await t.keva("put p/debug flase");
+  assert.match((await t.keva("put p/debug 0")).stderr, /was a string, and is now the number 0/);
+});
