@@ -187,3 +187,32 @@ runTest("a script that handles SIGTERM keeps its background job and its cleanup"
   await process.end();
   assert.deepEqual(process.text.match(/(cleanup|job) \d+/g), ["cleanup 0", "job 137"]);
 });
+
+runTest(
+  "a command of bash without input stops gracefully",
+  [program("bash", "bash", "--version")],
+  async (t) => {
+    const server = `trap 'echo stopped $A; exit' TERM; echo start $A; ${WAIT}`;
+    const script = ["bash", "-c", 'trap : TERM; sh -c "$0" < /dev/null; :', server];
+    const process = t.keva(["run", "a/", "--restart", "--grace", "2", "--", ...script]);
+    await process.line(/start 1/);
+    await t.client.put("a/A", "2");
+    await process.line(/start 2/);
+    assert.match(process.text, /stopped 1/);
+    process.signal("SIGTERM");
+    await process.line(/stopped 2/);
+  },
+);
+
+runTest("the guard of a program wakes only a few times a second", [], async (t) => {
+  const process = t.keva(["run", "a/", "--", "sh", "-c", REPORTER]);
+  await process.line(/start/);
+  const read = (pid: number, name: string) => Deno.readTextFileSync(`/proc/${pid}/${name}`);
+  const guard = childrenOf(process.pid).find((pid) => read(pid, "cmdline").includes("_guard"))!;
+  const wakeUps = () => Number(/^voluntary\D+(\d+)/m.exec(read(guard, "status"))?.[1]);
+  await until("a second in which the guard mostly sleeps", async () => {
+    const before = wakeUps();
+    await new Promise((resolve) => setTimeout(resolve, 1_000));
+    return wakeUps() - before < 25;
+  });
+});

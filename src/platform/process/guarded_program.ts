@@ -16,7 +16,7 @@ import {
   utf8,
 } from "../../base/mod.ts";
 import { tryOrUndefined } from "../calls.ts";
-import { listenForSignal } from "../workarounds/signals.ts";
+import { ignoreSignal } from "../workarounds/signals.ts";
 import { commandToSpawnSelf, envBeforeLauncher } from "./launcher.ts";
 import { eachLine } from "./process.ts";
 import {
@@ -27,7 +27,7 @@ import {
   ProcessTree,
 } from "./process_family.ts";
 import { SignalWitness } from "./signal_witness.ts";
-import { commandsOfShell } from "./shell_commands.ts";
+import { observeCommands } from "./shell_commands.ts";
 
 const GUARD_ARGUMENT = "_guard";
 const POLL_MS = 20;
@@ -165,20 +165,14 @@ class Program implements GuardedProgram {
     const hasGotIt = !isApart && (await witness?.sees(name) ?? (sharesTerminal && isForAll));
     if (name === "SIGTERM") this.#terminated ??= hasGotIt ? "all" : "main";
     if (hasGotIt) return;
-    if (name === "SIGTERM") this.#terminateShellCommandsAfter(this.#options.graceMs);
+    if (name === "SIGTERM") {
+      this.#shellTimer ??= setTimeout(
+        terminatorOfCommands(this.#pid as number),
+        this.#options.graceMs,
+      );
+    }
     if (isForAll) await this.signal(name);
     else this.#signalMain(name);
-  }
-
-  /** A shell script with a trap handles SIGTERM only after its command, which would never get it. */
-  #terminateShellCommandsAfter(ms: number): void {
-    // Commands that the trap starts are left alone, so the list is made before the signal.
-    const before = commandsOfShell(this.#pid as number);
-    this.#shellTimer ??= setTimeout(() => {
-      for (const pid of commandsOfShell(this.#pid as number).intersection(before)) {
-        tryOrUndefined(() => Deno.kill(pid, "SIGTERM"));
-      }
-    }, ms);
   }
 
   /** False if the process has ended, or refuses the signal. */
@@ -214,9 +208,15 @@ class Program implements GuardedProgram {
     if (this.endedBy === "SIGTERM" && !this.#passing) this.passOn("SIGTERM");
     await this.#passing;
     if (this.#terminated === undefined) {
-      this.#terminateShellCommandsAfter(this.#deadline.leftMs / 2);
+      const terminateCommands = terminatorOfCommands(this.#pid as number);
+      if (!this.#signalMain("SIGTERM")) return;
+      await this.#waitForMain();
+      if (terminateCommands()) this.#deadline = new Countdown(this.#options.graceMs);
     }
-    if (this.#terminated === undefined && !this.#signalMain("SIGTERM")) return;
+    await this.#waitForMain();
+  }
+
+  async #waitForMain(): Promise<void> {
     while (this.#status === undefined && this.#deadline.leftMs > 0) {
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }
@@ -224,7 +224,9 @@ class Program implements GuardedProgram {
 
   #tellGuard(isStopping: boolean): void {
     if (this.#pid === undefined) return;
-    const killAtWallMs = Date.now() + this.#deadline.leftMs;
+    // The commands of a script may need a second grace period.
+    const extraMs = this.#options.stopsChildren ? this.#options.graceMs : 0;
+    const killAtWallMs = Date.now() + this.#deadline.leftMs + extraMs;
     const order: Order = {
       pid: this.#pid,
       killAtWallMs,
@@ -237,6 +239,19 @@ class Program implements GuardedProgram {
   }
 }
 
+/**
+ * A shell script with a trap handles SIGTERM only after its command, which would never get it. The
+ * result sends SIGTERM to such commands, and says whether there were any.
+ */
+function terminatorOfCommands(shell: number): () => boolean {
+  const commands = observeCommands(shell);
+  return () => {
+    const pids = commands();
+    for (const pid of pids) tryOrUndefined(() => Deno.kill(pid, "SIGTERM"));
+    return pids.size > 0;
+  };
+}
+
 function processesOf(pid: number, { mark }: Pick<Order, "mark">): ProcessTree {
   return mark === undefined ? new ProcessTree(pid) : new Descendants(pid, mark);
 }
@@ -245,7 +260,7 @@ function processesOf(pid: number, { mark }: Pick<Order, "mark">): ProcessTree {
 export async function runGuardProcessIfRequested(): Promise<void> {
   if (Deno.args.length !== 1 || Deno.args[0] !== GUARD_ARGUMENT) return;
   // The guard ignores these signals, which a service manager sends to all processes of a service.
-  for (const name of Object.keys(SIGNALS) as SignalName[]) listenForSignal(name, () => {});
+  for (const name of Object.keys(SIGNALS) as SignalName[]) ignoreSignal(name);
   let last: (Order & { readonly deadline: Countdown }) | undefined;
   let isAlone = false;
   let wake = () => {};

@@ -1,7 +1,6 @@
 /**
  * Finds the commands that a shell script runs in the foreground. Only Linux tells. They get SIGTERM
- * after `--grace`, or after half of it at a restart. A command with `</dev/null` looks like a
- * background job, and is treated as one.
+ * only after `--grace`, because a background job that the script has signalled can be mistaken for one.
  */
 
 import { tryOrUndefined } from "../calls.ts";
@@ -14,8 +13,29 @@ const SYMBOLS = {
 /** The number of the system call that compares the open files of two processes. */
 const KCMP = { x86_64: 312n, aarch64: 272n };
 
+/**
+ * Call this before `shell` gets a signal. The result lists the commands that still keep the shell
+ * from running its trap. Commands that the trap starts are not among them.
+ */
+export function observeCommands(shell: number): () => Set<number> {
+  const [before, call] = [commandsOfShell(shell), procText(shell, "syscall")];
+  if (before.size > 0 || !linkOf(shell, "exe").endsWith("/bash")) {
+    return () => commandsOfShell(shell).intersection(before);
+  }
+  // Under bash, a command with `</dev/null` looks like a background job. But the signal ends a
+  // `wait` for a job, so a shell that is in another system call now has run its trap.
+  const newestChild = () => Number(procText(shell, `task/${shell}/children`)?.match(/\d+ ?$/));
+  const child = newestChild();
+  return () => {
+    const isHeld = call !== undefined && call === procText(shell, "syscall");
+    return new Set(
+      isHeld && child && child === newestChild() ? [child, ...commandsOfShell(child)] : [],
+    );
+  };
+}
+
 /** It includes those of nested scripts, and is empty if `shell` is another program. */
-export function commandsOfShell(shell: number, all = processesInProc()): Set<number> {
+function commandsOfShell(shell: number, all = processesInProc()): Set<number> {
   if (!SHELL.test(linkOf(shell, "exe"))) return new Set();
   const commands = all.filter(({ pid, parent }) => parent === shell && !isInBackground(pid, shell));
   return new Set(commands.flatMap(({ pid }) => [pid, ...commandsOfShell(pid, all)]));
@@ -24,10 +44,7 @@ export function commandsOfShell(shell: number, all = processesInProc()): Set<num
 /** A script opens /dev/null as the input of such a job, also if that is its own input. */
 function isInBackground(pid: number, shell: number): boolean {
   if (linkOf(pid, "fd/0") !== "/dev/null") return false;
-  const [own, shells] = [pid, shell].map((one) =>
-    tryOrUndefined(() => Deno.readTextFileSync(`/proc/${one}/fdinfo/0`))
-  );
-  if (own !== shells) return true;
+  if (procText(pid, "fdinfo/0") !== procText(shell, "fdinfo/0")) return true;
   const libc = tryOrUndefined(() => Deno.dlopen("libc.so.6", SYMBOLS));
   const order =
     libc?.symbols.syscall(KCMP[Deno.build.arch], BigInt(pid), BigInt(shell), 0n, 0n, 0n) ?? 0n;
@@ -37,4 +54,8 @@ function isInBackground(pid: number, shell: number): boolean {
 
 function linkOf(pid: number, name: string): string {
   return tryOrUndefined(() => Deno.readLinkSync(`/proc/${pid}/${name}`)) ?? "";
+}
+
+function procText(pid: number, name: string): string | undefined {
+  return tryOrUndefined(() => Deno.readTextFileSync(`/proc/${pid}/${name}`));
 }

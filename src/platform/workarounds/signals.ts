@@ -19,6 +19,7 @@ const SYMBOLS = {
 } as const;
 
 const DEFAULT_ACTION = null;
+const IGNORE = 1n;
 const POLL_MS = 50;
 
 let isTaken = false;
@@ -48,6 +49,14 @@ export function endBySignal(name: string): void {
   const libc = tryOrUndefined(() => Deno.dlopen(SYSTEM.library, { signal: SYMBOLS.signal, raise }));
   libc?.symbols.signal(number, DEFAULT_ACTION);
   libc?.symbols.raise(number);
+}
+
+/** Unlike a listener that does nothing, this needs no polling for SIGUSR1. */
+export function ignoreSignal(name: Deno.Signal): void {
+  if (name !== "SIGUSR1" || !isTaken) return Deno.addSignalListener(name, () => {});
+  const libc = Deno.dlopen(SYSTEM.library, { signal: SYMBOLS.signal });
+  libc.symbols.signal(SYSTEM.sigusr1, Deno.UnsafePointer.create(IGNORE));
+  libc.close();
 }
 
 /** Calls `run` each time the signal arrives, until the returned function is called. */
