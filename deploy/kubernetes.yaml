@@ -55,7 +55,8 @@ spec:
     matchLabels: { app.kubernetes.io/name: keva }
   template:
     metadata:
-      labels: { app.kubernetes.io/name: keva }
+      labels:
+        app.kubernetes.io/name: keva
     spec:
       # The variables for the service "keva", such as KEVA_PORT, would be taken for settings.
       enableServiceLinks: false

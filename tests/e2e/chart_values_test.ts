@@ -103,12 +103,13 @@ testWith(
   },
 );
 
-testWith("chart: pods take annotations and a priority class", [HELM], async () => {
+testWith("chart: pods take labels, annotations and a priority class", [HELM], async () => {
   const { StatefulSet } = await render(
     "keva",
     "--set",
-    "podAnnotations.a=b,priorityClassName=high",
+    "podLabels.team=shop,podAnnotations.a=b,priorityClassName=high",
   );
   const { metadata, spec } = StatefulSet.spec.template;
   assert.deepEqual([metadata.annotations.a, spec.priorityClassName], ["b", "high"]);
+  assert.deepEqual(metadata.labels, { ...StatefulSet.spec.selector.matchLabels, team: "shop" });
 });

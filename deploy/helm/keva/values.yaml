@@ -39,6 +39,7 @@ spread:
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+podLabels: {}
 podAnnotations: {}
 
 # Empty values have the defaults of `[backup]` in docs/settings.md.

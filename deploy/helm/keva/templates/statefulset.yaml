@@ -14,7 +14,7 @@ spec:
     matchLabels: { {{ include "keva.selector" . }} }
   template:
     metadata:
-      labels: { {{ include "keva.selector" . }} }
+      labels: {{- merge (include "keva.selector" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
       {{- if or .Values.podAnnotations .Values.serviceAccount.annotations }}
       annotations:
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
