@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { packagedPage } from "../../tools/release/pages.ts";
+import { manualFiles, packagedPage } from "../../tools/release/pages.ts";
 
 /** As in the Debian package, where the pages are next to the README. */
 const places = new Map([
@@ -35,4 +35,10 @@ Deno.test("packagedPage() leaves out what is for clones, and rows of the index w
     packagedPage(readme, { path: "README.md", places }),
     "keva dev\n\n| [A](a.md) | kept |\n",
   );
+});
+
+Deno.test("packages have the details to which the manual links, but no tour of the code", () => {
+  const paths = manualFiles().map(({ path }) => path);
+  assert.ok(paths.includes("src/backup/README.md"));
+  assert.ok(!paths.includes("src/README.md"));
 });

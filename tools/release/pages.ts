@@ -28,8 +28,9 @@ export function manualFiles(
   place: (path: string) => string = (path) => path,
   others: Places = new Map(["LICENSE", "keva.toml.example"].map((path) => [path, place(path)])),
 ): File[] {
-  const paths = filesUnder(...MANUAL).filter((path) => !INTERNALS.test(path))
+  const pages = filesUnder(...MANUAL).filter((path) => !INTERNALS.test(path))
     .filter((path) => !path.startsWith("deploy/secrets/")); // A trial of Compose leaves these.
+  const paths = [...pages, ...detailsOf(pages)];
   const places = new Map([...paths.map((path) => [path, place(path)] as const), ...others]);
   return projectFiles(...paths).map(({ path, content }) => ({
     path: place(path),
@@ -37,6 +38,13 @@ export function manualFiles(
       ? packagedPage(new TextDecoder().decode(content), { path, places })
       : content,
   }));
+}
+
+/** The READMEs beside the code to which the manual refers for rare cases. */
+function detailsOf(pages: readonly string[]): Set<string> {
+  const texts = projectFiles(...pages.filter((path) => /^docs\/.*\.md$/.test(path)))
+    .map(({ content }) => new TextDecoder().decode(content));
+  return new Set(texts.join().match(/(?<=\]\(\.\.\/)src\/[\w/]+\/README\.md/g));
 }
 
 /** Adapts the page at `path` to a package. A link to something that is left out becomes its text. */
