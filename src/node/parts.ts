@@ -149,7 +149,8 @@ export function createParts(
    * level can neither connect to this node nor open its data directory.
    */
   const onLevelRaised = () => {
-    log.info("level raised", { level: level.min });
+    // In a JSON log, the severity takes the field `level`.
+    log.info("level raised", { level: level.min, to: level.min });
     directory.raiseLevel(level.min);
     links.review();
   };

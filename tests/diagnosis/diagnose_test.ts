@@ -227,6 +227,7 @@ Deno.test("diagnose: an address for clients is wrong only if those of other node
       }), clusterOf());
   assert.equal(found(asked("n1", "n2", "n3")), "");
   assert.equal(found(asked("n1", null, "n3")), "warning clientAddress n2");
+  assert.match(diagnose(asked("n1", null, "n3")).findings[0]?.fix ?? "", /DNS/);
   assert.equal(found(asked("n1", "n1", "n3")), "warning clientAddress n2");
   const joining = withMember(asked("n1", null, "n3"), "n2", { role: "joining" });
   assert.doesNotMatch(found(joining), /clientAddress/);

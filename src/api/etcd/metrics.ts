@@ -32,7 +32,11 @@ export function etcdFamilies(node: NodeMetrics, http: HttpCounters): Family[] {
     histogram("etcd_disk_wal_fsync_duration_seconds", "Syncs of the log.", seconds(wal.syncMs)),
     gauge("etcd_server_quota_backend_bytes", "The quota of the cluster.", quotaBytes),
     gauge("etcd_mvcc_db_total_size_in_bytes", "The used part of the quota.", status.usedBytes),
-    gauge("etcd_mvcc_db_total_size_in_use_in_bytes", "The same.", status.usedBytes),
+    gauge(
+      "etcd_mvcc_db_total_size_in_use_in_bytes",
+      "Equal to etcd_mvcc_db_total_size_in_bytes.",
+      status.usedBytes,
+    ),
     ...callFamilies(http.routes),
   ];
 }
@@ -70,9 +74,9 @@ function callFamilies(routes: readonly RouteCounter[]): Family[] {
     ),
     counter(
       "etcd_network_client_grpc_received_bytes_total",
-      "Of requests.",
+      "Bytes of requests.",
       total("receivedBytes"),
     ),
-    counter("etcd_network_client_grpc_sent_bytes_total", "Of responses.", total("sentBytes")),
+    counter("etcd_network_client_grpc_sent_bytes_total", "Bytes of responses.", total("sentBytes")),
   ];
 }

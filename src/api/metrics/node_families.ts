@@ -279,7 +279,7 @@ function valueFamilies({ status, values }: NodeMetrics): Family[] {
     // There is at most one series, and its readers can see the name in the status too.
     gauge(
       "keva_history_caller_ratio",
-      "The share of the caller that fills most of the history. Only while that is cut, and from a third.",
+      "The share of the caller that fills most of the history. Present only if it is a third or more of a history that was cut short.",
       mainAuthor && [{ labels: { caller: mainAuthor.name }, value: mainAuthor.share }],
     ),
     gauge(
@@ -316,7 +316,7 @@ function snapshotFamilies({ status, snapshots }: NodeMetrics): Family[] {
     ),
     gauge(
       "keva_files_unrepaired",
-      "Those of them that are not replaced yet. Do not stop the node meanwhile.",
+      "Damaged files that are not replaced yet. Do not stop the node meanwhile.",
       status.damage?.unrepaired ?? 0,
     ),
   ];

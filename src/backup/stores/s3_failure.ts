@@ -77,7 +77,7 @@ function explained({ status, code, message, region }: ErrorResponse, asked: Requ
   switch (code) {
     case "AccessDenied":
       return `${host} denies access to the bucket ${bucket}: the credentials need permission ` +
-        "to list, read, write and delete there";
+        `to list, read, write and delete there, and are those of ${credentials}`;
     case "NoSuchBucket":
       return `${host} has no bucket ${bucket}: create it, or correct the name`;
     case "RequestTimeTooSkewed":

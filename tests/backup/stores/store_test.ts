@@ -126,7 +126,10 @@ Deno.test("a store says in one sentence what is wrong, without the secret key", 
     });
   }
   const answers: [Response, RegExp][] = [
-    [failure(403, "AccessDenied"), /denies access to the bucket shop: the credentials need/],
+    [
+      failure(403, "AccessDenied"),
+      /denies access to the bucket shop: the credentials need .* those of AWS_ACCESS/,
+    ],
     [failure(403, "RequestTimeTooSkewed"), /refuses the time of this machine: set its clock/],
     [
       new Response(null, { status: 301, headers: { "x-amz-bucket-region": "eu-west-9" } }),
