@@ -106,7 +106,7 @@ export class LeaderPriority {
     if (status === undefined || checkReadiness(status, commit) !== null) return false;
     const { id, leaderPriority = DEFAULT_LEADER_PRIORITY, isStopping, damage } = status;
     const { unheard } = this.#context.raft;
-    return leaderPriority > this.#own && !isStopping && damage === undefined &&
+    return leaderPriority > this.#own && !isStopping && !damage?.unrepaired &&
       this.#others.every((other) =>
         unheard.includes(other) || !isLinkBroken({ id, status }, { id: other })
       );

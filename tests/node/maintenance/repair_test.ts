@@ -699,3 +699,17 @@ Deno.test("a node halts if the file that it appends to is deleted, and then gets
   await untilRepaired(cluster, id);
   for (let at = 0; at < KEYS; at++) assert.ok(isDurable(cluster, id, `k${at}`));
 });
+
+Deno.test("a preferred node takes the leadership once its damage is repaired", async () => {
+  const cluster = await withData({ nodes: 3, leaderPriorities: { n3: 100 } });
+  await cluster.stop("n3");
+  await cluster.leader();
+  await cluster.start("n3");
+  await cluster.converged();
+  await cluster.clock.advance(2_000);
+  damage(cluster, "n3", "k3");
+  assert.equal(await read(cluster, "n3", "k3"), textOf("k3"));
+  await untilRepaired(cluster, "n3");
+  assert.notEqual(await cluster.leader(), "n3");
+  await cluster.clock.until(() => cluster.node("n3").status().role === "leader", 60_000);
+});

@@ -22,6 +22,8 @@ export async function bearOutdatedValues(
         `${key} is written`,
         async () => (await cluster.put(leader, key, letter.repeat(VALUE_BYTES))).ok,
       );
+      // With tiny turns and no delays, all writes in one instant would look like an endless loop.
+      await clock.advance(1);
     }
   };
   await writeAll("a");
