@@ -188,21 +188,27 @@ runTest("a script that handles SIGTERM keeps its background job and its cleanup"
   assert.deepEqual(process.text.match(/(cleanup|job) \d+/g), ["cleanup 0", "job 137"]);
 });
 
-runTest(
-  "a command of bash without input stops gracefully",
-  [program("bash", "bash", "--version")],
-  async (t) => {
-    const server = `trap 'echo stopped $A; exit' TERM; echo start $A; ${WAIT}`;
-    const script = ["bash", "-c", 'trap : TERM; sh -c "$0" < /dev/null; :', server];
+const SERVER = `process.on("SIGTERM", () => setTimeout(() => {
+  console.error("stopped", process.env.A);
+  process.exit();
+}, 100));
+console.error("start", process.env.A);
+setTimeout(() => {}, 600_000);`;
+
+for (const [shell, rest] of [["sh", ""], ["bash", "< /dev/null"], ["bash", "| cat"]] as const) {
+  runTest(`a server stops gracefully in a script with a trap: ${shell} ${rest}`, [
+    program(shell, shell, "-c", ":"),
+  ], async (t) => {
+    const script = [shell, "-c", `exec < /dev/null; trap : TERM; node -e "$0" ${rest}; :`, SERVER];
     const process = t.keva(["run", "a/", "--restart", "--grace", "2", "--", ...script]);
     await process.line(/start 1/);
     await t.client.put("a/A", "2");
     await process.line(/start 2/);
-    assert.match(process.text, /stopped 1/);
+    await process.line(/stopped 1/);
     process.signal("SIGTERM");
     await process.line(/stopped 2/);
-  },
-);
+  });
+}
 
 runTest("the guard of a program wakes only a few times a second", [], async (t) => {
   const process = t.keva(["run", "a/", "--", "sh", "-c", REPORTER]);

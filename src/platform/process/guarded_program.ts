@@ -27,7 +27,7 @@ import {
   ProcessTree,
 } from "./process_family.ts";
 import { SignalWitness } from "./signal_witness.ts";
-import { observeCommands } from "./shell_commands.ts";
+import { terminatorOfCommands } from "./shell_commands.ts";
 
 const GUARD_ARGUMENT = "_guard";
 const POLL_MS = 20;
@@ -237,19 +237,6 @@ class Program implements GuardedProgram {
     // A failed write is ignored: without the guard, this process still stops the program.
     this.#orders.write(utf8(`${JSON.stringify(order)}\n`)).catch(() => {});
   }
-}
-
-/**
- * A shell script with a trap handles SIGTERM only after its command, which would never get it. The
- * result sends SIGTERM to such commands, and says whether there were any.
- */
-function terminatorOfCommands(shell: number): () => boolean {
-  const commands = observeCommands(shell);
-  return () => {
-    const pids = commands();
-    for (const pid of pids) tryOrUndefined(() => Deno.kill(pid, "SIGTERM"));
-    return pids.size > 0;
-  };
 }
 
 function processesOf(pid: number, { mark }: Pick<Order, "mark">): ProcessTree {
