@@ -459,7 +459,12 @@ export class KevaClient {
     value: Bytes | object,
     options: RegisterOptions = {},
   ): Promise<Registration> {
-    const about = { ...options, key: bytesOf(key), value: value as Bytes };
+    const about = {
+      ...options,
+      key: bytesOf(key),
+      value: value as Bytes,
+      callTimeoutMs: this.#timeoutMs,
+    };
     return await this.#start((onClose) => new KeptKey(this, { ...about, onClose }));
   }
 

@@ -1,8 +1,8 @@
 /** Holds a key on a lease, and stores it again whenever it has been lost. */
 
-import { printedKey } from "../base/mod.ts";
+import { printedKey, unlessAborted } from "../base/mod.ts";
 import { notify, warnOnConsole } from "./callbacks.ts";
-import { pause } from "./deadline.ts";
+import { Deadline, pause } from "./deadline.ts";
 import { invalidArgument, isLockedOut, KevaError } from "./error.ts";
 import type { LeaseRenewer } from "./kept_lease.ts";
 import type {
@@ -23,6 +23,7 @@ type Client = KeyCalls & LeaseRenewer & {
 type Options = RegisterOptions & {
   readonly key: Uint8Array;
   readonly value: Bytes;
+  readonly callTimeoutMs: number;
   readonly onClose: () => void;
 };
 
@@ -43,6 +44,7 @@ export class KeptKey implements Registration {
   #isTakenOver = false;
   #refusals = 0;
   #lease: string | undefined;
+  #changing = Promise.resolve();
   #keeping: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
 
@@ -69,10 +71,30 @@ export class KeptKey implements Registration {
   async setValue(value: Bytes | object, call: CallOptions = {}): Promise<void> {
     // A value that cannot be sent must fail here, and not at each renewal.
     bodyOf(value as Bytes);
+    // Calls take turns, because each would make the conditional writes of the others fail.
+    const earlier = this.#changing;
+    const turn = this.#waitFor(earlier, call).then(() => this.#change(value as Bytes, call));
+    this.#changing = turn.catch(() => earlier);
+    await turn;
+  }
+
+  async #waitFor(earlier: Promise<void>, { timeoutMs, signal }: CallOptions): Promise<void> {
+    const deadline = new Deadline(timeoutMs ?? this.#options.callTimeoutMs, signal);
+    await unlessAborted(earlier, deadline.signal).catch(() => {
+      throw new KevaError({
+        code: deadline.timedOut ? "timeout" : "aborted",
+        effect: "none",
+        message: `the change of ${printedKey(this.#options.key)} was given up before it began`,
+        next: "Try again.",
+      });
+    }).finally(() => deadline.clear());
+  }
+
+  async #change(value: Bytes, call: CallOptions): Promise<void> {
     const before = this.#value;
-    this.#value = value as Bytes;
+    this.#value = value;
     await this.#replace(call).catch((error: KevaError) => {
-      if (error.effect !== "unknown" && this.#value === value) this.#value = before;
+      if (error.effect !== "unknown") this.#value = before;
       throw error;
     });
   }

@@ -301,3 +301,15 @@ test("a lock that is named like a folder of data says so", async (keva) => {
   await keva.put("job/a", "");
   await assert.rejects(keva.lock("job", { waitMs: 0 }), { next: /no lease/ });
 });
+
+test("overlapping changes of a registration succeed or fail each by itself", async (keva) => {
+  await using me = await keva.register("a", "up", { ttlMs: 4_000 });
+  const signal = AbortSignal.abort();
+  const results = await Promise.allSettled([
+    ...["1", "2"].map((value) => me.setValue(value)),
+    ...["3", "4"].map((value) => me.setValue(value, { signal })),
+  ]);
+  assert.deepEqual(results.map(({ status }) => status === "fulfilled"), [true, true, false, false]);
+  await keva.delete("a");
+  assert.equal(await until("it is back", async () => (await keva.get("a"))?.text()), "2");
+});
