@@ -280,6 +280,8 @@ export type BackupStatus = {
   readonly keepMs?: readonly number[];
   /** Why this node cannot list the backup location. */
   readonly accessProblem?: string;
+  /** Set until this node's first attempt to list the backup location has ended. */
+  readonly isUnchecked?: true;
   /** Why this node could not delete old files after its last backup. */
   readonly pruneProblem?: string;
   /** The path of a backup that this node has found damaged. */

@@ -69,6 +69,7 @@ const statusFields = () => ({
     location: text.optional(),
     keepMs: z.array(ms).optional(),
     accessProblem: text.optional(),
+    isUnchecked: z.literal(true).optional(),
     pruneProblem: text.optional(),
     damaged: text.optional(),
     isLessEncrypted: z.literal(true).optional(),

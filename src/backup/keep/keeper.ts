@@ -107,8 +107,8 @@ export class ScheduledBackupManager {
     return name && pathInStore(this.#options.plan.store, name);
   }
 
-  /** Checks that the store can be listed, and tells whether it has encrypted backups under this cluster's name. */
-  async inspect(): Promise<Result<{ readonly hasEncrypted: boolean }, string>> {
+  /** Checks that the store can be listed, and tells what it has under this cluster's name. */
+  async inspect(): Promise<Result<Record<"isEmpty" | "hasEncrypted", boolean>, string>> {
     for (const path of this.#damaged) {
       const found = await this.has({ path });
       if (found.ok && !found.value) this.#damaged.delete(path);
@@ -117,7 +117,10 @@ export class ScheduledBackupManager {
     if (!names.ok) return names;
     const own = sanitiseClusterName(this.#options.cluster);
     const encrypted = fullFilesAmong(names.value.filter(isEncryptedName));
-    return ok({ hasEncrypted: encrypted.some(({ cluster }) => cluster === own) });
+    return ok({
+      isEmpty: names.value.length === 0,
+      hasEncrypted: encrypted.some(({ cluster }) => cluster === own),
+    });
   }
 
   /** Makes calls that wait for the store fail soon. */

@@ -89,9 +89,9 @@ export class Backups {
       originIn: ({ head, records }) => storedRegistry(records, hex(head.cluster))?.origin,
       pause: () => this.#maker.pause(),
     });
-    this.#check = new LocationCheck(context, { keeper, isEncrypting: keysId !== undefined });
     const isObjectStorage = plan.store.location.startsWith("s3://");
     const known = this.#known = new KnownBackup(context, keeper);
+    this.#check = new LocationCheck(context, { keeper, known, isEncrypting: keysId !== undefined });
     this.#maker = new BackupMaker(context, { keeper, known, keysId, nowMs });
     const onRecovered = () => this.#schedule.retryNow();
     const ask = (member: NodeId) => this.#ask(member);
@@ -171,7 +171,7 @@ export class Backups {
     const { raft, self, origin } = this.#context;
     const { leader } = raft;
     if (leader === null || origin() === null) return;
-    void this.#check.runIfDue();
+    void this.#check.runIfDue({ isSavingStuck: this.continuous?.status?.problem !== undefined });
     if (raft.role === "leader") await this.#schedule.lead();
     else this.#schedule.resign();
     const { task, unseen, continuous } = (await this.#ask(leader))?.backup ?? {};

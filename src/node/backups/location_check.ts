@@ -6,20 +6,30 @@
 import type { ScheduledBackupManager } from "../../backup/mod.ts";
 import type { BackupStatus } from "../../wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
+import type { KnownBackup } from "./known_backup.ts";
 
-type Options = { readonly keeper: ScheduledBackupManager; readonly isEncrypting: boolean };
-type Found = Pick<BackupStatus, "accessProblem" | "isLessEncrypted" | "damaged">;
+type Options = {
+  readonly keeper: ScheduledBackupManager;
+  readonly known: KnownBackup;
+  readonly isEncrypting: boolean;
+};
+type Found = Pick<BackupStatus, "accessProblem" | "isUnchecked" | "isLessEncrypted" | "damaged">;
 
 /** A node that has found something looks more often, so that the warning ends soon after a repair. */
 const INTERVAL_MS = { sound: 600_000, troubled: 30_000 };
+/** Behind a firewall that drops packets, a check fails only after minutes. */
+const ANSWER_MS_MAX = 20_000;
+const EMPTY = "the directory has none of the cluster's backups, so it may not be mounted";
 
 export class LocationCheck {
   readonly #context: NodeContext;
   readonly #options: Options;
   #problem: string | undefined;
   #isLessEncrypted = false;
-  /** Infinity while a check is running. */
   #checkedAt = -Infinity;
+  #runningSince = Infinity;
+  /** An empty directory is normal until the nodes are known to share one. */
+  #expectsFiles = false;
 
   constructor(context: NodeContext, options: Options) {
     this.#context = context;
@@ -28,22 +38,29 @@ export class LocationCheck {
 
   get status(): Found {
     const { damaged } = this.#options.keeper;
+    const isSilent = this.#context.clock.now() > this.#runningSince + ANSWER_MS_MAX;
+    const problem = this.#problem ?? (isSilent && "the backup location does not answer");
     return {
-      ...this.#problem && { accessProblem: this.#problem },
+      ...problem && { accessProblem: problem },
+      ...this.#checkedAt === -Infinity && { isUnchecked: true },
       ...this.#isLessEncrypted && { isLessEncrypted: true },
       ...damaged && { damaged },
     };
   }
 
-  async runIfDue(): Promise<void> {
+  async runIfDue({ isSavingStuck }: { readonly isSavingStuck: boolean }): Promise<void> {
     const { clock, log } = this.#context;
-    const { keeper, isEncrypting } = this.#options;
-    const intervalMs = INTERVAL_MS[Object.keys(this.status).length > 0 ? "troubled" : "sound"];
-    if (clock.now() < this.#checkedAt + intervalMs) return;
-    this.#checkedAt = Infinity;
+    const { keeper, known, isEncrypting } = this.#options;
+    const isTroubled = isSavingStuck || Object.keys(this.status).length > 0;
+    const dueAt = this.#checkedAt + INTERVAL_MS[isTroubled ? "troubled" : "sound"];
+    const isDue = clock.now() >= dueAt || known.wasShared !== this.#expectsFiles;
+    if (!isDue || this.#runningSince < Infinity) return;
+    this.#runningSince = clock.now();
+    this.#expectsFiles = known.wasShared;
     const found = await keeper.inspect();
-    this.#checkedAt = clock.now();
-    this.#problem = found.ok ? undefined : found.error;
+    [this.#checkedAt, this.#runningSince] = [clock.now(), Infinity];
+    if (!found.ok) this.#problem = found.error;
+    else this.#problem = this.#expectsFiles && found.value.isEmpty ? EMPTY : undefined;
     if (!found.ok || isEncrypting) return;
     if (found.value.hasEncrypted && !this.#isLessEncrypted) {
       log.warn(

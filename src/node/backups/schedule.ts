@@ -128,8 +128,10 @@ export class BackupSchedule {
   }
 
   /**
-   * Chooses the node for the next backup. Prefers nodes that have not just failed, and among them
-   * followers. A tie goes to the node that made the last backup, so that local backups stay on one
+   * Chooses the node for the next backup. Prefers nodes that have not just failed, then those that
+   * can read the location, and among them followers.
+   *
+   * A tie goes to the node that made the last backup, so that local backups stay on one
    * machine. If that backup is lost, another node is preferred, because its maker may have lost the
    * mount of the shared directory.
    */
@@ -142,8 +144,8 @@ export class BackupSchedule {
         checkReadiness(status, raft.commit - LAG_MAX) === null)
     );
     if (able.every(({ id }) => this.#failed.has(id))) this.#failed.clear();
-    const rank = ({ id }: NodeStatus) =>
-      (this.#failed.has(id) ? 4 : 0) + (id === self ? 2 : 0) +
+    const rank = ({ id, backup }: NodeStatus) =>
+      (this.#failed.has(id) ? 8 : 0) + (backup?.accessProblem ? 4 : 0) + (id === self ? 2 : 0) +
       ((id === last?.by) === missing.isLost ? 1 : 0);
     return able.toSorted((a, b) => rank(a) - rank(b))[0]?.id ?? self;
   }

@@ -64,11 +64,11 @@ export class LeaderPriority {
     for (const id of this.#own === DEFAULT_LEADER_PRIORITY ? [] : this.#others) {
       links.send(id, encodeNotice("priority", { priority: this.#own }));
     }
-    const higher = raft.role === "leader" ? this.#higher : [];
-    for (const id of this.#healthy.keys()) if (!higher.includes(id)) this.#healthy.delete(id);
-    if (higher.length === 0 || this.#isChecking) return;
+    const isRanked = this.#others.some((id) => this.#priorityOf(id) !== this.#own);
+    if (raft.role !== "leader" || !isRanked) return this.#healthy.clear();
+    if (this.#isChecking) return;
     this.#isChecking = true;
-    void this.#check(higher).finally(() => this.#isChecking = false);
+    void this.#check().finally(() => this.#isChecking = false);
   }
 
   /**
@@ -85,28 +85,36 @@ export class LeaderPriority {
     return isBegun;
   }
 
-  async #check(higher: readonly NodeId[]): Promise<void> {
+  /** Only the leader writes the continuous backup, so access to its location outranks a priority. */
+  async #check(): Promise<void> {
     const { cluster, raft, self, input, isStopped } = this.#context;
     const [{ term }, [commit = 0]] = [raft, this.#commits];
-    const [own, ...statuses] = await Promise.all([self, ...higher].map((id) => cluster.check(id)));
+    const own = await cluster.check(self);
+    const isCutOff = own?.backup?.accessProblem !== undefined && !own.backup.isFullOnly;
+    const candidates = isCutOff ? this.#others : this.#higher;
+    for (const id of this.#healthy.keys()) if (!candidates.includes(id)) this.#healthy.delete(id);
+    const statuses = await Promise.all(candidates.map((id) => cluster.check(id)));
     if (isStopped() || raft.term !== term) return;
-    for (const [at, id] of higher.entries()) {
-      // Only the leader writes the continuous backup.
-      const endsBackups = canBackUp(own) && !canBackUp(statuses[at]);
-      if (endsBackups || !this.#canLead(statuses[at], commit)) this.#healthy.delete(id);
+    for (const [at, id] of candidates.entries()) {
+      const status = statuses[at];
+      const priority = status?.leaderPriority ?? DEFAULT_LEADER_PRIORITY;
+      const isBetter = canBackUp(status)
+        ? priority > (isCutOff ? 0 : this.#own)
+        : priority > this.#own && !canBackUp(own);
+      if (!isBetter || !this.#canLead(status, commit)) this.#healthy.delete(id);
       else if (this.#healthy.get(id)?.term !== term) {
         this.#healthy.set(id, { term, since: this.#now });
       }
     }
-    input(() => void higher.some((id) => this.#promote(id)));
+    input(() => void candidates.some((id) => this.#promote(id)));
   }
 
   /** A successor must reach every voter that this leader reaches, or it would leave one out. */
   #canLead(status: NodeStatus | undefined, commit: Index): boolean {
     if (status === undefined || checkReadiness(status, commit) !== null) return false;
-    const { id, leaderPriority = DEFAULT_LEADER_PRIORITY, isStopping, damage } = status;
+    const { id, isStopping, damage } = status;
     const { unheard } = this.#context.raft;
-    return leaderPriority > this.#own && !isStopping && !damage?.unrepaired &&
+    return !isStopping && !damage?.unrepaired &&
       this.#others.every((other) =>
         unheard.includes(other) || !isLinkBroken({ id, status }, { id: other })
       );
@@ -118,7 +126,8 @@ export class LeaderPriority {
     if (this.#now < since + probation || !this.#transferTo(to)) return false;
     this.#healthy.clear();
     this.#transfers.set(to, { at: this.#now, probation: Math.min(2 * probation, PROBATION.max) });
-    this.#context.log.info("handing over to a node with a higher priority", { to });
+    const merit = this.#priorityOf(to) > this.#own ? "a higher priority" : "access to the backups";
+    this.#context.log.info(`handing over to a node with ${merit}`, { to });
     return true;
   }
 
@@ -151,7 +160,7 @@ export class LeaderPriority {
 }
 
 function canBackUp(status: NodeStatus | undefined): boolean {
-  return status?.backup !== undefined && status.backup.accessProblem === undefined;
+  return status?.backup !== undefined && !status.backup.accessProblem && !status.backup.isUnchecked;
 }
 
 function forgetBefore(records: Map<NodeId, { readonly at: number }>, time: number): void {

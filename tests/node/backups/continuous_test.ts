@@ -312,6 +312,25 @@ Deno.test("continuous backup: a node that stops tries again to save what it coul
   assert.equal(valueOf(await restoredState(disk, applied)).digest(), digest);
 });
 
+/** Without it, the node would notice an empty mount point before it makes a backup there. */
+function leaveStrayFile(cluster: SimCluster, id: string): void {
+  const { store } = cluster.node(id).parts.node.backup!;
+  const list = store.list.bind(store);
+  store.list = async (range) => [...await list(range), "sim-notes.txt"];
+}
+
+Deno.test("continuous backup: a follower with an empty mount point makes no backup", async () => {
+  const [cluster, disk] = await started({ backup: { ...BACKUP, everyMs: 60_000 } });
+  const leader = cluster.node(await cluster.leader());
+  const last = () => leader.status().backup?.last ?? assert.fail();
+  const { by: maker, path } = last();
+  await cluster.stop(maker);
+  cluster.unmounted.add(maker);
+  await cluster.start(maker);
+  await cluster.clock.until(() => last().path !== path, 90_000);
+  assert.equal(fullBackups(disk), 2);
+});
+
 Deno.test("continuous backup: a follower that has lost its mount is replaced, and leaves no gap", async () => {
   const [cluster, disk] = await started({ backup: { ...BACKUP, everyMs: 600_000 } });
   const leader = cluster.node(await cluster.leader());
@@ -320,6 +339,7 @@ Deno.test("continuous backup: a follower that has lost its mount is replaced, an
   await cluster.stop(maker);
   cluster.unmounted.add(maker);
   await cluster.start(maker);
+  leaveStrayFile(cluster, maker);
   await cluster.clock.until(() => last().path !== path, 700_000);
   assert.deepEqual([last().by, fullBackups(disk)], [maker, 1]);
   await write(cluster, 40, 5_000);
@@ -365,6 +385,7 @@ for (const isMounted of [true, false]) {
     await cluster.stop(maker);
     if (!isMounted) cluster.unmounted.add(maker);
     await cluster.start(maker);
+    leaveStrayFile(cluster, maker);
     await cluster.clock.until(() => last().path !== path, 700_000);
     former.parts.raft.transfer(new Set(cluster.ids.filter((id) => id !== maker)));
     await write(cluster, 26, 5_000);
@@ -645,4 +666,40 @@ Deno.test("backups: a preferred node leads only once it can read the backup loca
   assert.notEqual(await cluster.leader(), "n3");
   store.list = list;
   await cluster.clock.until(() => cluster.node("n3").status().role === "leader");
+});
+
+for (
+  const [what, list] of Object.entries({
+    "does not answer": () => new Promise<never>(() => {}),
+    "may not be mounted": () => Promise.resolve([]),
+  })
+) {
+  Deno.test(`backups: a preferred node whose location ${what} says so, and does not lead`, async () => {
+    const [cluster] = await started({
+      backup: { ...BACKUP, everyMs: 60_000 },
+      leaderPriorities: { n3: 100 },
+    });
+    await cluster.clock.advance(80_000);
+    await cluster.stop("n3");
+    const leader = cluster.node(await cluster.leader());
+    await cluster.start("n3");
+    cluster.node("n3").parts.node.backup!.store.list = list;
+    const { term } = leader.status();
+    await cluster.clock.advance(60_000);
+    assert.equal(leader.status().term, term);
+    assert.ok(cluster.node("n3").status().backup?.accessProblem?.includes(what));
+  });
+}
+
+Deno.test("backups: a preferred leader that loses the location hands over", async () => {
+  const [cluster, disk] = await started({ leaderPriorities: { n1: 0, n3: 100 } });
+  await cluster.clock.until(() => cluster.node("n3").status().role === "leader");
+  await caughtUp(cluster);
+  const { store } = cluster.node("n3").parts.node.backup!;
+  store.list = () => new Promise(() => {});
+  const others = cluster.ids.filter((id) => id !== "n3");
+  disk.faults.failSync = () => !others.some((id) => cluster.node(id).status().role === "leader");
+  await write(cluster, 3);
+  await cluster.clock.until(() => cluster.node("n2").status().role === "leader", 120_000);
+  await caughtUp(cluster);
 });

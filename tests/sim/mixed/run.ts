@@ -189,7 +189,14 @@ async function checkPriorities({ cluster, swarm, until, advance }: World): Promi
   const leader = () => voters().find(({ role }) => role === "leader");
   const isHighest = () =>
     voters().every((one) => one.leaderPriority <= (leader()?.leaderPriority ?? -1));
-  await until("a leader with the highest priority", isHighest, 700 * swarm.electionTimeoutMs);
+  // A leader without access to the backups is about to hand over.
+  const haveAccess = () =>
+    cluster.running.every((id) => !cluster.node(id).status().backup?.accessProblem);
+  await until(
+    "a leader with the highest priority",
+    () => isHighest() && haveAccess(),
+    700 * swarm.electionTimeoutMs,
+  );
   const settled = leader();
   await advance(25 * swarm.electionTimeoutMs);
   assert.deepEqual(leader(), settled, "leadership does not settle");
