@@ -459,12 +459,7 @@ export class KevaClient {
     value: Bytes | object,
     options: RegisterOptions = {},
   ): Promise<Registration> {
-    const about = {
-      ...options,
-      key: bytesOf(key),
-      value: value as Bytes,
-      callTimeoutMs: this.#timeoutMs,
-    };
+    const about = { ...options, key: bytesOf(key), value: value as Bytes };
     return await this.#start((onClose) => new KeptKey(this, { ...about, onClose }));
   }
 

@@ -1,8 +1,8 @@
 /** Holds a key on a lease, and stores it again whenever it has been lost. */
 
-import { printedKey, unlessAborted } from "../base/mod.ts";
+import { printedKey } from "../base/mod.ts";
 import { notify, warnOnConsole } from "./callbacks.ts";
-import { Deadline, pause } from "./deadline.ts";
+import { pause } from "./deadline.ts";
 import { invalidArgument, isLockedOut, KevaError } from "./error.ts";
 import type { LeaseRenewer } from "./kept_lease.ts";
 import type {
@@ -23,7 +23,6 @@ type Client = KeyCalls & LeaseRenewer & {
 type Options = RegisterOptions & {
   readonly key: Uint8Array;
   readonly value: Bytes;
-  readonly callTimeoutMs: number;
   readonly onClose: () => void;
 };
 
@@ -44,7 +43,10 @@ export class KeptKey implements Registration {
   #isTakenOver = false;
   #refusals = 0;
   #lease: string | undefined;
-  #changing = Promise.resolve();
+  /** The change of the value that runs, and the one that all waiting calls share. */
+  #running = Promise.resolve();
+  #waiting: Promise<void> | undefined;
+  #newest = () => Promise.resolve();
   #keeping: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
 
@@ -71,23 +73,14 @@ export class KeptKey implements Registration {
   async setValue(value: Bytes | object, call: CallOptions = {}): Promise<void> {
     // A value that cannot be sent must fail here, and not at each renewal.
     bodyOf(value as Bytes);
-    // Calls take turns, because each would make the conditional writes of the others fail.
-    const earlier = this.#changing;
-    const turn = this.#waitFor(earlier, call).then(() => this.#change(value as Bytes, call));
-    this.#changing = turn.catch(() => earlier);
-    await turn;
-  }
-
-  async #waitFor(earlier: Promise<void>, { timeoutMs, signal }: CallOptions): Promise<void> {
-    const deadline = new Deadline(timeoutMs ?? this.#options.callTimeoutMs, signal);
-    await unlessAborted(earlier, deadline.signal).catch(() => {
-      throw new KevaError({
-        code: deadline.timedOut ? "timeout" : "aborted",
-        effect: "none",
-        message: `the change of ${printedKey(this.#options.key)} was given up before it began`,
-        next: "Try again.",
-      });
-    }).finally(() => deadline.clear());
+    // An aborted call fails by itself, and must not replace the value of a waiting one.
+    if (call.signal?.aborted) return await this.#replace(call);
+    // Only one write runs, because each would make the conditions of the others fail.
+    this.#newest = () => this.#change(value as Bytes, call);
+    await (this.#waiting ??= this.#running.catch(() => {}).then(() => {
+      this.#waiting = undefined;
+      return this.#running = this.#newest();
+    }));
   }
 
   async #change(value: Bytes, call: CallOptions): Promise<void> {

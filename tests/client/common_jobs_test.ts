@@ -302,7 +302,7 @@ test("a lock that is named like a folder of data says so", async (keva) => {
   await assert.rejects(keva.lock("job", { waitMs: 0 }), { next: /no lease/ });
 });
 
-test("overlapping changes of a registration succeed or fail each by itself", async (keva) => {
+test("overlapping changes of a registration leave the newest value that is not aborted", async (keva) => {
   await using me = await keva.register("a", "up", { ttlMs: 4_000 });
   const signal = AbortSignal.abort();
   const results = await Promise.allSettled([
@@ -310,6 +310,9 @@ test("overlapping changes of a registration succeed or fail each by itself", asy
     ...["3", "4"].map((value) => me.setValue(value, { signal })),
   ]);
   assert.deepEqual(results.map(({ status }) => status === "fulfilled"), [true, true, false, false]);
+  const before = (await keva.get("a"))?.revision ?? 0;
+  await Promise.all(Array.from({ length: 200 }, (_, at) => me.setValue(`${201 - at}`)));
+  assert.ok(((await keva.get("a"))?.revision ?? Infinity) < before + 100);
   await keva.delete("a");
   assert.equal(await until("it is back", async () => (await keva.get("a"))?.text()), "2");
 });
