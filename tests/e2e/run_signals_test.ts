@@ -169,33 +169,44 @@ runTest("keva lock sends one SIGTERM to a program whose wrapper ends first", [],
   assert.deepEqual(process.text.match(/got \w+/g), ["got TERM"]);
 });
 
-runTest("a script that handles SIGTERM keeps its background job and its cleanup", [], async (t) => {
-  const script =
-    `sleep 600 & trap 'sleep 2; echo cleanup $?; kill -KILL $!; wait $!; echo job $?; exit' TERM; sleep 0.2; echo start; wait`;
-  const process = t.keva([
-    "run",
-    "a/",
-    "--grace",
-    "1",
-    "--",
-    "sh",
-    "-c",
-    `exec < /dev/null; ${script}`,
-  ]);
-  await process.line(/start/);
-  process.signal("SIGTERM");
-  await process.end();
-  assert.deepEqual(process.text.match(/(cleanup|job) \d+/g), ["cleanup 0", "job 137"]);
-});
+for (const [grace, code] of [["600", 137], ["0.5", 143]] as const) {
+  runTest(`a script keeps its cleanup, and its background job for ${grace} s`, [], async (t) => {
+    const script = `sleep 600 & trap 'sleep 2; echo cleanup $?; ${
+      code === 137 ? "kill -KILL $!;" : ""
+    } wait $!; echo job $?; exit' TERM; sleep 0.2; echo start; wait`;
+    const process = t.keva([
+      "run",
+      "a/",
+      "--grace",
+      grace,
+      "--",
+      "sh",
+      "-c",
+      `exec < /dev/null; ${script}`,
+    ]);
+    await process.line(/start/);
+    process.signal("SIGTERM");
+    await process.end();
+    assert.deepEqual(process.text.match(/(cleanup|job) \d+/g), ["cleanup 0", `job ${code}`]);
+  });
+}
 
-const SERVER = `process.on("SIGTERM", () => setTimeout(() => {
+const SERVER = `process.once("SIGTERM", () => setTimeout(() => {
   console.error("stopped", process.env.A);
   process.exit();
-}, 100));
+}, 300));
 console.error("start", process.env.A);
 setTimeout(() => {}, 600_000);`;
 
-for (const [shell, rest] of [["sh", ""], ["bash", "< /dev/null"], ["bash", "| cat"]] as const) {
+for (
+  const [shell, rest] of [["sh", ""], ["bash", "< /dev/null"], ["bash", "| cat"], [
+    "sh",
+    "& sleep 600",
+  ], [
+    "sh",
+    "& wait; eval wait",
+  ]] as const
+) {
   runTest(`a server stops gracefully in a script with a trap: ${shell} ${rest}`, [
     program(shell, shell, "-c", ":"),
   ], async (t) => {

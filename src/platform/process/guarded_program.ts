@@ -27,7 +27,7 @@ import {
   ProcessTree,
 } from "./process_family.ts";
 import { SignalWitness } from "./signal_witness.ts";
-import { terminatorOfCommands } from "./shell_commands.ts";
+import { ShellCommands } from "./shell_commands.ts";
 
 const GUARD_ARGUMENT = "_guard";
 const POLL_MS = 20;
@@ -107,6 +107,7 @@ class Program implements GuardedProgram {
   #deadline = new Countdown(0);
   #stopped: Promise<void> | undefined;
   #status: Deno.CommandStatus | undefined;
+  #commands: ShellCommands | undefined;
   #shellTimer: ReturnType<typeof setTimeout> | undefined;
   #passing: Promise<void> | undefined;
   /** Which of its processes have got SIGTERM. */
@@ -166,10 +167,8 @@ class Program implements GuardedProgram {
     if (name === "SIGTERM") this.#terminated ??= hasGotIt ? "all" : "main";
     if (hasGotIt) return;
     if (name === "SIGTERM") {
-      this.#shellTimer ??= setTimeout(
-        terminatorOfCommands(this.#pid as number),
-        this.#options.graceMs,
-      );
+      const commands = this.#commands ??= new ShellCommands(this.#pid as number);
+      this.#shellTimer ??= setTimeout(() => commands.terminate(), this.#options.graceMs);
     }
     if (isForAll) await this.signal(name);
     else this.#signalMain(name);
@@ -208,16 +207,20 @@ class Program implements GuardedProgram {
     if (this.endedBy === "SIGTERM" && !this.#passing) this.passOn("SIGTERM");
     await this.#passing;
     if (this.#terminated === undefined) {
-      const terminateCommands = terminatorOfCommands(this.#pid as number);
+      const commands = this.#commands = new ShellCommands(this.#pid as number);
       if (!this.#signalMain("SIGTERM")) return;
       await this.#waitForMain();
-      if (terminateCommands()) this.#deadline = new Countdown(this.#options.graceMs);
+      commands.terminate();
+      if (commands.wereSignalled) this.#deadline = new Countdown(this.#options.graceMs);
     }
     await this.#waitForMain();
   }
 
+  /** It also waits for signalled commands, which would otherwise get a second SIGTERM. */
   async #waitForMain(): Promise<void> {
-    while (this.#status === undefined && this.#deadline.leftMs > 0) {
+    while (
+      (this.#status === undefined || this.#commands?.areStopping) && this.#deadline.leftMs > 0
+    ) {
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }
   }

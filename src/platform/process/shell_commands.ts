@@ -8,30 +8,39 @@ import { processesInProc } from "./process_family.ts";
 
 const SHELL = /\/((ba|da|a|k|z)?sh|busybox)$/;
 
-/**
- * Call this before `shell` gets SIGTERM, and its result after the grace period. If the shell still
- * waits where it did, the result sends SIGTERM to its commands, and says whether there were any.
- */
-export function terminatorOfCommands(shell: number): () => boolean {
-  const [before, place] = [commandsOf(shell), waitingPlace(shell)];
-  return () => {
-    if (place !== undefined && place !== waitingPlace(shell)) return false;
-    // Commands that the trap has started are left alone.
-    const pids = commandsOf(shell).intersection(before);
-    for (const pid of pids) tryOrUndefined(() => Deno.kill(pid, "SIGTERM"));
-    return pids.size > 0;
-  };
+/** Create this before `program` gets SIGTERM, so that commands which a trap starts are left alone. */
+export class ShellCommands {
+  readonly #program: number;
+  readonly #before: Set<number>;
+  #signalled = new Set<number>();
+
+  constructor(program: number) {
+    this.#program = program;
+    this.#before = commandsUnder(program);
+  }
+
+  /** Sends SIGTERM to those that still run. It cannot tell which a script has signalled already. */
+  terminate(): void {
+    this.#signalled = commandsUnder(this.#program).intersection(this.#before);
+    for (const pid of this.#signalled) tryOrUndefined(() => Deno.kill(pid, "SIGTERM"));
+  }
+
+  get areStopping(): boolean {
+    return this.wereSignalled &&
+      processesInProc().some(({ pid, hasEnded }) => !hasEnded && this.#signalled.has(pid));
+  }
+
+  get wereSignalled(): boolean {
+    return this.#signalled.size > 0;
+  }
 }
 
-/** It includes those of nested scripts, and is empty if `shell` is another program. */
-function commandsOf(shell: number, all = processesInProc()): Set<number> {
-  const program = tryOrUndefined(() => Deno.readLinkSync(`/proc/${shell}/exe`)) ?? "";
-  const children = SHELL.test(program) ? all.filter(({ parent }) => parent === shell) : [];
-  return new Set(children.flatMap(({ pid }) => [pid, ...commandsOf(pid, all)]));
-}
-
-/** The stack pointer and program counter of a process that is in a system call. */
-function waitingPlace(pid: number): string | undefined {
-  const call = tryOrUndefined(() => Deno.readTextFileSync(`/proc/${pid}/syscall`));
-  return call?.match(/0x\w+ 0x\w+$/m)?.[0];
+/** The descendants of `root` whose parent is a shell. */
+function commandsUnder(root: number, all = processesInProc()): Set<number> {
+  const isShell = SHELL.test(tryOrUndefined(() => Deno.readLinkSync(`/proc/${root}/exe`)) ?? "");
+  const children = all.filter(({ parent }) => parent === root).map(({ pid }) => pid);
+  return new Set([
+    ...isShell ? children : [],
+    ...children.flatMap((pid) => [...commandsUnder(pid, all)]),
+  ]);
 }
