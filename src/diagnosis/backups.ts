@@ -83,7 +83,7 @@ function withoutAccess(members: readonly Member[]): Finding[] {
       nodes,
       problem: `${listText(nodes)} cannot read the backup location`,
       cause: `A node needs it as soon as it leads, but ${said}.`,
-      fix: "Mend the mount or the credentials there. The node tries again by itself.",
+      fix: "Mend the mount, the network or the credentials there. The node tries again by itself.",
     }];
   }
   // This is only a hint, because the cause may be gone: a node that has failed is seldom chosen again.

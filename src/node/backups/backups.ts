@@ -91,7 +91,12 @@ export class Backups {
     });
     const isObjectStorage = plan.store.location.startsWith("s3://");
     const known = this.#known = new KnownBackup(context, keeper);
-    this.#check = new LocationCheck(context, { keeper, known, isEncrypting: keysId !== undefined });
+    this.#check = new LocationCheck(context, {
+      keeper,
+      known,
+      location: plan.store.location,
+      isEncrypting: keysId !== undefined,
+    });
     this.#maker = new BackupMaker(context, { keeper, known, keysId, nowMs });
     const onRecovered = () => this.#schedule.retryNow();
     const ask = (member: NodeId) => this.#ask(member);

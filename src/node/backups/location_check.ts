@@ -11,6 +11,7 @@ import type { KnownBackup } from "./known_backup.ts";
 type Options = {
   readonly keeper: ScheduledBackupManager;
   readonly known: KnownBackup;
+  readonly location: string;
   readonly isEncrypting: boolean;
 };
 type Found = Pick<BackupStatus, "accessProblem" | "isUnchecked" | "isLessEncrypted" | "damaged">;
@@ -28,7 +29,7 @@ export class LocationCheck {
   #isLessEncrypted = false;
   #checkedAt = -Infinity;
   #runningSince = Infinity;
-  /** An empty directory is normal until the nodes are known to share one. */
+  /** An empty directory is normal until the nodes share one, and after `backup.to` has changed. */
   #expectsFiles = false;
 
   constructor(context: NodeContext, options: Options) {
@@ -50,13 +51,15 @@ export class LocationCheck {
 
   async runIfDue({ isSavingStuck }: { readonly isSavingStuck: boolean }): Promise<void> {
     const { clock, log } = this.#context;
-    const { keeper, known, isEncrypting } = this.#options;
+    const { keeper, known, location, isEncrypting } = this.#options;
     const isTroubled = isSavingStuck || Object.keys(this.status).length > 0;
     const dueAt = this.#checkedAt + INTERVAL_MS[isTroubled ? "troubled" : "sound"];
-    const isDue = clock.now() >= dueAt || known.wasShared !== this.#expectsFiles;
+    const expectsFiles = known.wasShared &&
+      known.last?.path.startsWith(location.replace(/\/*$/, "/")) === true;
+    const isDue = clock.now() >= dueAt || expectsFiles !== this.#expectsFiles;
     if (!isDue || this.#runningSince < Infinity) return;
     this.#runningSince = clock.now();
-    this.#expectsFiles = known.wasShared;
+    this.#expectsFiles = expectsFiles;
     const found = await keeper.inspect();
     [this.#checkedAt, this.#runningSince] = [clock.now(), Infinity];
     if (!found.ok) this.#problem = found.error;

@@ -144,8 +144,12 @@ export class BackupSchedule {
         checkReadiness(status, raft.commit - LAG_MAX) === null)
     );
     if (able.every(({ id }) => this.#failed.has(id))) this.#failed.clear();
+    // While `backup.to` is being changed, the leader needs a backup in its own location.
+    const location = nodes.find(({ id }) => id === self)?.backup?.location;
+    const isUnfit = (backup?: BackupStatus) =>
+      backup?.accessProblem || (missing.isLost && (backup?.location ?? location) !== location);
     const rank = ({ id, backup }: NodeStatus) =>
-      (this.#failed.has(id) ? 8 : 0) + (backup?.accessProblem ? 4 : 0) + (id === self ? 2 : 0) +
+      (this.#failed.has(id) ? 8 : 0) + (isUnfit(backup) ? 4 : 0) + (id === self ? 2 : 0) +
       ((id === last?.by) === missing.isLost ? 1 : 0);
     return able.toSorted((a, b) => rank(a) - rank(b))[0]?.id ?? self;
   }

@@ -1,7 +1,7 @@
 /** Continuous backups: what is saved when, and what happens if the place or the log fails. */
 
 import assert from "node:assert/strict";
-import { StoreError } from "../../../src/backup/mod.ts";
+import { openStore, StoreError } from "../../../src/backup/mod.ts";
 import { parseBackupName } from "../../../src/backup/format/name.ts";
 import { DiskError, hex } from "../../../src/base/mod.ts";
 import { ERASURE } from "../../../src/kv/mod.ts";
@@ -701,5 +701,28 @@ Deno.test("backups: a preferred leader that loses the location hands over", asyn
   disk.faults.failSync = () => !others.some((id) => cluster.node(id).status().role === "leader");
   await write(cluster, 3);
   await cluster.clock.until(() => cluster.node("n2").status().role === "leader", 120_000);
+  await caughtUp(cluster);
+});
+
+Deno.test("backups: a leader with a new location goes on there before the others have it", async () => {
+  const backup = { ...BACKUP };
+  const [cluster, disk] = await started({ backup });
+  const moved = await cluster.follower();
+  disk.makeDirectory("new");
+  const [{ clock }, { hash }] = [cluster, cluster.node(moved).parts.node.ports];
+  const store = openStore({ kind: "path", path: "new" }, {
+    ports: { clock, disk, hash },
+    settings: {},
+    outside: { web: fetch, variables: {} },
+  });
+  await cluster.stop(moved);
+  Object.assign(backup, { store });
+  await cluster.start(moved);
+  await clock.advance(10_000);
+  assert.equal(cluster.node(moved).status().backup?.accessProblem, undefined);
+  const others = new Set(cluster.ids.filter((id) => id !== moved));
+  cluster.node(await cluster.leader()).parts.raft.transfer(others);
+  await clock.until(() => disk.list("new").some((name) => name.endsWith(".snap")), 200_000);
+  await write(cluster, 3);
   await caughtUp(cluster);
 });
