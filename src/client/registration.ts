@@ -43,8 +43,9 @@ export class KeptKey implements Registration {
   #isTakenOver = false;
   #refusals = 0;
   #lease: string | undefined;
-  /** The change of the value that runs, and the one that all waiting calls share. */
+  /** The write of `setValue` that is under way. */
   #running = Promise.resolve();
+  /** The next write, which all waiting calls share. It runs `#newest`. */
   #waiting: Promise<void> | undefined;
   #newest = () => Promise.resolve();
   #keeping: Promise<void> | undefined;

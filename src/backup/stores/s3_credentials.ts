@@ -34,7 +34,8 @@ type Found = {
 const KEY_NAMES = ["aws_access_key_id", "aws_secret_access_key"];
 const NONE = "there are no credentials for the object storage: set AWS_ACCESS_KEY_ID and " +
   "AWS_SECRET_ACCESS_KEY, write them into ~/.aws/credentials, name a file with " +
-  "backup.credentials (for a restore: KEVA_BACKUP_CREDENTIALS), or on EC2 set backup.instance_role (KEVA_BACKUP_INSTANCE_ROLE=true)";
+  "backup.credentials (for a restore: KEVA_BACKUP_CREDENTIALS), " +
+  "or on EC2 set backup.instance_role (KEVA_BACKUP_INSTANCE_ROLE=true)";
 
 /** Finds out where the credentials come from, without sending a request. */
 export async function credentialsOf(

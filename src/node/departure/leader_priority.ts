@@ -98,6 +98,7 @@ export class LeaderPriority {
     for (const [at, id] of candidates.entries()) {
       const status = statuses[at];
       const priority = status?.leaderPriority ?? DEFAULT_LEADER_PRIORITY;
+      // A node with priority 0 is not chosen even to rescue the backups.
       const isBetter = canBackUp(status)
         ? priority > (isCutOff ? 0 : this.#own)
         : priority > this.#own && !canBackUp(own);

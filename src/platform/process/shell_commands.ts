@@ -1,6 +1,7 @@
 /**
  * A shell script with a trap handles SIGTERM only after its foreground command has ended, and that
- * command never gets the signal. This finds such commands. Only Linux tells.
+ * command never gets the signal. This signals the commands of scripts, background jobs included,
+ * because the two cannot be told apart reliably. It works only on Linux.
  */
 
 import { tryOrUndefined } from "../calls.ts";
