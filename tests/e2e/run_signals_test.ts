@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { LINUX, type Need, program, SCRIPT } from "../support/needs.ts";
-import { until } from "../support/wait.ts";
+import { pause, until } from "../support/wait.ts";
 import { clusterTest } from "./support/cluster.ts";
 import { setting, WAIT } from "./support/run.ts";
 
@@ -198,15 +198,16 @@ const SERVER = `process.once("SIGTERM", () => setTimeout(() => {
 console.error("start", process.env.A);
 setTimeout(() => {}, 600_000);`;
 
-for (
-  const [shell, rest] of [["sh", ""], ["bash", "< /dev/null"], ["bash", "| cat"], [
-    "sh",
-    "& sleep 600",
-  ], [
-    "sh",
-    "& wait; eval wait",
-  ]] as const
-) {
+/** The shell, and what follows the server's command. */
+const SCRIPTS = [
+  ["sh", ""],
+  ["sh", "& sleep 600"],
+  ["sh", "& wait; eval wait"],
+  ["bash", "< /dev/null"],
+  ["bash", "| cat"],
+] as const;
+
+for (const [shell, rest] of SCRIPTS) {
   runTest(`a server stops gracefully in a script with a trap: ${shell} ${rest}`, [
     program(shell, shell, "-c", ":"),
   ], async (t) => {
@@ -229,7 +230,7 @@ runTest("the guard of a program wakes only a few times a second", [], async (t) 
   const wakeUps = () => Number(/^voluntary\D+(\d+)/m.exec(read(guard, "status"))?.[1]);
   await until("a second in which the guard mostly sleeps", async () => {
     const before = wakeUps();
-    await new Promise((resolve) => setTimeout(resolve, 1_000));
+    await pause(1_000);
     return wakeUps() - before < 25;
   });
 });
