@@ -192,26 +192,34 @@ for (const [grace, code] of [["600", 137], ["0.5", 143]] as const) {
 }
 
 const SERVER = `process.once("SIGTERM", () => setTimeout(() => {
-  console.error("stopped", process.env.A);
+  console.log("stopped", process.env.A);
   process.exit();
 }, 300));
 console.error("start", process.env.A);
 setTimeout(() => {}, 600_000);`;
 
-/** The shell, and what follows the server's command. */
+/** The shell, its trap for SIGTERM ("-" is none), and what follows the server's command. */
 const SCRIPTS = [
-  ["sh", ""],
-  ["sh", "& sleep 600"],
-  ["sh", "& wait; eval wait"],
-  ["bash", "< /dev/null"],
-  ["bash", "| cat"],
+  ["sh", ":", ""],
+  ["sh", ":", "& sleep 600"],
+  ["sh", ":", "& wait; eval wait"],
+  ["sh", "kill $!; sleep 0.1", "& wait"],
+  ["sh", "exit", "& wait"],
+  ["sh", "-", "| cat | cat"],
+  ["bash", ":", "< /dev/null"],
+  ["bash", ":", "| cat"],
 ] as const;
 
-for (const [shell, rest] of SCRIPTS) {
-  runTest(`a server stops gracefully in a script with a trap: ${shell} ${rest}`, [
+for (const [shell, trap, rest] of SCRIPTS) {
+  runTest(`a server stops gracefully in a script: ${shell}, trap ${trap}, ${rest}`, [
     program(shell, shell, "-c", ":"),
   ], async (t) => {
-    const script = [shell, "-c", `exec < /dev/null; trap : TERM; node -e "$0" ${rest}; :`, SERVER];
+    const script = [
+      shell,
+      "-c",
+      `exec < /dev/null; trap '${trap}' TERM; node -e "$0" ${rest}; :`,
+      SERVER,
+    ];
     const process = t.keva(["run", "a/", "--restart", "--grace", "2", "--", ...script]);
     await process.line(/start 1/);
     await t.client.put("a/A", "2");

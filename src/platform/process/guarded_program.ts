@@ -27,7 +27,7 @@ import {
   ProcessTree,
 } from "./process_family.ts";
 import { SignalWitness } from "./signal_witness.ts";
-import { ShellCommands } from "./shell_commands.ts";
+import { ProgramChildren } from "./program_children.ts";
 
 const GUARD_ARGUMENT = "_guard";
 const POLL_MS = 20;
@@ -107,7 +107,8 @@ class Program implements GuardedProgram {
   #deadline = new Countdown(0);
   #stopped: Promise<void> | undefined;
   #status: Deno.CommandStatus | undefined;
-  #commands: ShellCommands | undefined;
+  #children: ProgramChildren | undefined;
+  /** Set from when the main process alone gets SIGTERM, until the commands of scripts get theirs. */
   #shellTimer: ReturnType<typeof setTimeout> | undefined;
   #passing: Promise<void> | undefined;
   /** Which of its processes have got SIGTERM. */
@@ -166,12 +167,21 @@ class Program implements GuardedProgram {
     const hasGotIt = !isApart && (await witness?.sees(name) ?? (sharesTerminal && isForAll));
     if (name === "SIGTERM") this.#terminated ??= hasGotIt ? "all" : "main";
     if (hasGotIt) return;
-    if (name === "SIGTERM") {
-      const commands = this.#commands ??= new ShellCommands(this.#pid as number);
-      this.#shellTimer ??= setTimeout(() => commands.terminate(), this.#options.graceMs);
-    }
+    if (name === "SIGTERM") this.#beginGrace();
     if (isForAll) await this.signal(name);
     else this.#signalMain(name);
+  }
+
+  /** Call this before the main process gets SIGTERM. It has a grace period to stop its commands. */
+  #beginGrace(): ProgramChildren {
+    if (this.#children !== undefined) return this.#children;
+    const children = new ProgramChildren(this.#pid as number, this.#processes as ProcessTree);
+    this.#shellTimer = setTimeout(async () => {
+      const hasCommands = await children.terminateCommands();
+      if (hasCommands && this.#stopped) this.#deadline = new Countdown(this.#options.graceMs);
+      this.#shellTimer = undefined;
+    }, this.#options.graceMs);
+    return this.#children = children;
   }
 
   /** False if the process has ended, or refuses the signal. */
@@ -188,11 +198,12 @@ class Program implements GuardedProgram {
     if (this.#processes !== undefined) {
       this.#deadline = new Countdown(Math.min(this.#deadline.leftMs, this.#options.graceMs));
       this.#tellGuard(true);
-      if (this.#options.stopsChildren) await this.#stopMain();
+      if (this.#options.stopsChildren) await this.#stopInOrder();
       clearTimeout(this.#shellTimer);
       const leftMs = () => this.#deadline.leftMs;
       if (this.#terminated === "all") await this.#processes.endWithin(leftMs);
       else await this.#processes.terminate(leftMs);
+      this.#children?.[Symbol.dispose]();
     }
     await this.#options.witness?.close();
     // Kill the guard process: if its input just ended, it would signal a possibly reused pid.
@@ -200,29 +211,31 @@ class Program implements GuardedProgram {
     await Promise.all([this.#guard.status, this.#orders.abort().catch(() => {})]);
   }
 
-  async #stopMain(): Promise<void> {
+  /** Sends SIGTERM to the main process, then to the commands of scripts, and then to the rest. */
+  async #stopInOrder(): Promise<void> {
     // The search finds the latest children while their parent still runs.
     await this.#processes?.signal(0);
     // The signal that has ended the program may not have been handled here yet.
     if (this.endedBy === "SIGTERM" && !this.#passing) this.passOn("SIGTERM");
     await this.#passing;
-    if (this.#terminated === undefined) {
-      const commands = this.#commands = new ShellCommands(this.#pid as number);
-      if (!this.#signalMain("SIGTERM")) return;
-      await this.#waitForMain();
-      commands.terminate();
-      if (commands.wereSignalled) this.#deadline = new Countdown(this.#options.graceMs);
+    if (this.#terminated === "all") return;
+    const children = this.#beginGrace();
+    if (this.#terminated === "main" || this.#signalMain("SIGTERM")) {
+      while (await this.#mustWaitFor(children)) {
+        await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+      }
     }
-    await this.#waitForMain();
+    await children.terminateAll();
+    this.#terminated = "all";
   }
 
-  /** It also waits for signalled commands, which would otherwise get a second SIGTERM. */
-  async #waitForMain(): Promise<void> {
-    while (
-      (this.#status === undefined || this.#commands?.areStopping) && this.#deadline.leftMs > 0
-    ) {
-      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-    }
+  async #mustWaitFor(children: ProgramChildren): Promise<boolean> {
+    const isInGrace = this.#shellTimer !== undefined;
+    if (!isInGrace && this.#deadline.leftMs === 0) return false;
+    if (this.#status === undefined) return true;
+    // A script that was not killed by the signal has a trap, which may have forwarded the signal.
+    const mayBeStopping = !isInGrace || (children.isScript && this.endedBy === undefined);
+    return mayBeStopping && (await children.runningCommands()).length > 0;
   }
 
   #tellGuard(isStopping: boolean): void {

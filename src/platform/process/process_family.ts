@@ -13,8 +13,8 @@ const KILLED_TIMEOUT_MS = 1_000;
 
 type Member = { readonly pid: number; readonly isInGroup: boolean; readonly hasEnded: boolean };
 
-/** Whether any process got a signal, and the running ones that refused it. */
-type Delivery = { readonly isReceived: boolean; readonly refusedBy: readonly number[] };
+/** The processes that got a signal, and the running ones that refused it. */
+type Delivery = { readonly receivedBy: readonly number[]; readonly refusedBy: readonly number[] };
 
 export class ProcessTree {
   readonly #leader: number;
@@ -29,7 +29,7 @@ export class ProcessTree {
     const members = await membersOf(this.#leader);
     // Other users' processes may be hidden, so with an empty list, use the group signal's result.
     if (members.length === 0) {
-      return { isReceived: group === "sent", refusedBy: group === "refused" ? [this.#leader] : [] };
+      return deliveryOf([{ pid: this.#leader, result: group }]);
     }
     const results = members.filter(({ hasEnded }) => !hasEnded)
       .map(({ pid, isInGroup }) => ({ pid, result: send(pid, isInGroup ? 0 : name) }));
@@ -53,12 +53,14 @@ export class ProcessTree {
     while (!isOver && await this.#isRunning()) await pause();
     clearInterval(timer);
     const endsAt = performance.now() + KILLED_TIMEOUT_MS;
-    while ((await this.signal("SIGKILL")).isReceived && performance.now() < endsAt) await pause();
+    while ((await this.signal("SIGKILL")).receivedBy.length > 0 && performance.now() < endsAt) {
+      await pause();
+    }
   }
 
   async #isRunning(): Promise<boolean> {
-    const { isReceived, refusedBy } = await this.signal(0);
-    return isReceived || refusedBy.length > 0;
+    const { receivedBy, refusedBy } = await this.signal(0);
+    return receivedBy.length > 0 || refusedBy.length > 0;
   }
 }
 
@@ -109,7 +111,7 @@ export class Descendants extends ProcessTree {
 
 function deliveryOf(results: readonly { pid: number; result: string }[]): Delivery {
   return {
-    isReceived: results.some(({ result }) => result === "sent"),
+    receivedBy: results.filter(({ result }) => result === "sent").map(({ pid }) => pid),
     refusedBy: results.filter(({ result }) => result === "refused").map(({ pid }) => pid),
   };
 }
