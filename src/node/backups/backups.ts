@@ -102,6 +102,7 @@ export class Backups {
     const ask = (member: NodeId) => this.#ask(member);
     const missing = this.#missing = new MissingBackup(context, {
       isObjectStorage,
+      location: plan.store.location,
       known,
       onRecovered,
       ask,
@@ -147,7 +148,9 @@ export class Backups {
 
   tick(): void {
     const now = this.#context.clock.now();
+    const { hasMoved } = this.#missing;
     this.continuous?.tick();
+    if (this.#missing.hasMoved && !hasMoved) this.#lookAt = now;
     if (this.#closeAt !== undefined || this.#isLooking || now < this.#lookAt) return;
     this.#lookAt = now + LOOK_INTERVAL_MS;
     this.#isLooking = true;

@@ -197,7 +197,8 @@ export class ChangeWriter {
   get unseen(): Unseen | undefined {
     const last = this.#options.last();
     const isUnseen = this.#hasMissedLast && last.path === this.#lookedFor;
-    return isUnseen ? { last, wasSeen: last.path === this.#found } : undefined;
+    const hasBase = this.#chain !== undefined;
+    return isUnseen ? { last, wasSeen: last.path === this.#found, hasBase } : undefined;
   }
 
   /**

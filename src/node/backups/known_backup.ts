@@ -40,6 +40,11 @@ export class KnownBackup {
     return this.#hasSeenShared || this.#isRecordedAsShared;
   }
 
+  /** Whether the path of the last backup is under `location`. */
+  isLastIn(location: string): boolean {
+    return this.last?.path.startsWith(location.replace(/\/*$/, "/")) === true;
+  }
+
   noteShared(): void {
     if (this.wasShared) return;
     this.#hasSeenShared = true;

@@ -54,8 +54,7 @@ export class LocationCheck {
     const { keeper, known, location, isEncrypting } = this.#options;
     const isTroubled = isSavingStuck || Object.keys(this.status).length > 0;
     const dueAt = this.#checkedAt + INTERVAL_MS[isTroubled ? "troubled" : "sound"];
-    const expectsFiles = known.wasShared &&
-      known.last?.path.startsWith(location.replace(/\/*$/, "/")) === true;
+    const expectsFiles = known.wasShared && known.isLastIn(location);
     const isDue = clock.now() >= dueAt || expectsFiles !== this.#expectsFiles;
     if (!isDue || this.#runningSince < Infinity) return;
     this.#runningSince = clock.now();

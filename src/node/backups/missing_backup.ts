@@ -12,12 +12,19 @@ import type { ContinuousBackupStatus, LastBackup, NodeStatus } from "../../wire/
 import type { NodeContext } from "../core/context.ts";
 import type { KnownBackup } from "./known_backup.ts";
 
-/** A backup that this leader cannot find. `wasSeen` is true if the leader found it earlier. */
-export type Unseen = { readonly last: LastBackup; readonly wasSeen: boolean };
+/** A backup that this leader cannot find. */
+export type Unseen = {
+  readonly last: LastBackup;
+  /** Whether the leader found it earlier. */
+  readonly wasSeen: boolean;
+  /** Whether the leader goes on saving changes after an older backup. */
+  readonly hasBase: boolean;
+};
 
 type Options = {
   readonly isObjectStorage: boolean;
-  readonly known: Pick<KnownBackup, "last" | "wasShared">;
+  readonly location: string;
+  readonly known: Pick<KnownBackup, "last" | "wasShared" | "isLastIn">;
   readonly onRecovered: () => void;
   readonly ask: (member: NodeId) => Promise<NodeStatus | undefined>;
 };
@@ -68,6 +75,17 @@ export class MissingBackup {
     const { last, wasShared } = this.#options.known;
     const isOwn = last?.by === this.#context.self && wasShared && this.#leading !== null;
     return this.#unseen?.last ?? (isOwn && last.path !== this.#confirmed ? last : undefined);
+  }
+
+  /**
+   * Whether `backup.to` seems to have changed. This leader can save no changes until its location
+   * has a full backup, and the last one will never appear there.
+   */
+  get hasMoved(): boolean {
+    const { known, location, isObjectStorage } = this.#options;
+    const unseen = this.#unseen;
+    if (unseen === undefined || unseen.hasBase || known.isLastIn(location)) return false;
+    return known.wasShared || isObjectStorage || unseen.last.path.startsWith("s3://");
   }
 
   get isLost(): boolean {
@@ -144,7 +162,7 @@ export class MissingBackup {
       // mount is now back and hides that file, so a new backup is worth trying.
       [this.#lost, this.#unconfirmedAt] = [undefined, Infinity];
       this.#options.onRecovered();
-    } else if (!this.isLost) await this.#askMaker(unseen);
+    } else if (!this.isLost && !this.hasMoved) await this.#askMaker(unseen);
   }
 
   async #askMaker({ last, last: { by, path }, wasSeen }: Unseen): Promise<void> {

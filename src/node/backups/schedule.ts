@@ -104,7 +104,8 @@ export class BackupSchedule {
     const running = nodes.find(({ backup }) => backup?.job?.isRunning);
     const by = running?.id ?? this.#choose(nodes);
     const id = running?.backup?.job?.id ?? `${raft.status.term}.${++this.#taskCount}`;
-    this.#task = { id, by, replacesLost: missing.isLost, begunAt: clock.now(), since: clock.now() };
+    const replacesLost = missing.isLost || missing.hasMoved;
+    this.#task = { id, by, replacesLost, begunAt: clock.now(), since: clock.now() };
   }
 
   get #isDue(): boolean {
@@ -123,7 +124,7 @@ export class BackupSchedule {
     const [now, { any, scheduled, extra, replacement }] = [clock.now(), this.#notBefore];
     return now >= any && (
       (isOld && now >= scheduled) || (isNeeded === true && now >= extra) ||
-      (missing.isLost && now >= replacement)
+      ((missing.isLost || missing.hasMoved) && now >= replacement)
     );
   }
 
@@ -138,6 +139,8 @@ export class BackupSchedule {
   #choose(nodes: readonly NodeStatus[]): NodeId {
     const { self, raft } = this.#context;
     const { known: { last }, missing, keysId } = this.#options;
+    // A follower would learn of its task only seconds later, and no changes are saved until then.
+    if (missing.hasMoved) return self;
     const able = nodes.filter((status) =>
       status.id === self ||
       (status.backup !== undefined && status.backup.keysId === keysId &&

@@ -722,7 +722,7 @@ Deno.test("backups: a leader with a new location goes on there before the others
   assert.equal(cluster.node(moved).status().backup?.accessProblem, undefined);
   const others = new Set(cluster.ids.filter((id) => id !== moved));
   cluster.node(await cluster.leader()).parts.raft.transfer(others);
-  await clock.until(() => disk.list("new").some((name) => name.endsWith(".snap")), 200_000);
+  await clock.until(() => disk.list("new").some((name) => name.endsWith(".snap")), 1_000);
   await write(cluster, 3);
   await caughtUp(cluster);
 });
