@@ -298,6 +298,8 @@ Deno.test("diagnose: backups", () => {
     "",
     "an older node",
   );
+  const silent = clusterOf(everywhere({ backup: { ...sound, accessProblem: "no answer" } }));
+  assert.match(diagnose(silent).findings[0]?.fix ?? "", /the network/);
   const failed = { ...sound, problem: "denied" };
   assert.match(
     found(

@@ -234,7 +234,7 @@ Deno.test("check-config checks the place for backups, and leaves nothing there",
   );
   assert.match(
     await check("s3://a.b/c"),
-    /^1 keva: backup\.to: there are no credentials for the object st/,
+    /^1 keva: backup\.to: there are no credentials for the object st.*KEVA_BACKUP_CREDENTIALS/,
   );
   const keys = { AWS_ACCESS_KEY_ID: "a", AWS_SECRET_ACCESS_KEY: "hidden" };
   const checked = await check("s3://a.b/c", keys);

@@ -54,6 +54,7 @@ Deno.test("nodes can go back to an older version until the level is raised", asy
   await cluster.ready();
   await raise(cluster);
   await cluster.clock.until(() => levels(cluster).every((level) => level === 2));
+  assert.ok(cluster.logged.get("n1")?.includes('level raised {"level":2,"to":2}'));
   await cluster.stop("n1");
   cluster.levelMax.set("n1", 1);
   const started = await cluster.start("n1");
