@@ -208,6 +208,9 @@ const SCRIPTS = [
   ["sh", "-", "| cat | cat"],
   ["bash", ":", "< /dev/null"],
   ["bash", ":", "| cat"],
+  ["bash", "-", "& trap 'kill $!; sleep 0.1' EXIT; wait"],
+  ["bash", "-", "> >(while read line; do sleep 0.4; echo $line; done)"],
+  ["sh", "sleep 3.8; exit", "& wait"],
 ] as const;
 
 for (const [shell, trap, rest] of SCRIPTS) {
@@ -220,7 +223,7 @@ for (const [shell, trap, rest] of SCRIPTS) {
       `exec < /dev/null; trap '${trap}' TERM; node -e "$0" ${rest}; :`,
       SERVER,
     ];
-    const process = t.keva(["run", "a/", "--restart", "--grace", "2", "--", ...script]);
+    const process = t.keva(["run", "a/", "--restart", "--grace", "4", "--", ...script]);
     await process.line(/start 1/);
     await t.client.put("a/A", "2");
     await process.line(/start 2/);
@@ -229,6 +232,25 @@ for (const [shell, trap, rest] of SCRIPTS) {
     await process.line(/stopped 2/);
   });
 }
+
+runTest("a script keeps its logger until its cleanup is over", [
+  program("bash", "bash", "-c", ":"),
+], async (t) => {
+  const script = `exec > >(cat); trap 'sleep 1; echo cleanup' TERM; node -e "$0"; :`;
+  const process = t.keva(["run", "a/", "--grace", "2", "--", "bash", "-c", script, SERVER]);
+  await process.line(/start/);
+  process.signal("SIGTERM");
+  await process.line(/cleanup/);
+});
+
+runTest("a parent under a wrapper stops its worker by itself", [], async (t) => {
+  const parent = `trap 'sleep 0.1; kill $!; wait' TERM; node -e "$0" & wait`;
+  const script = ["sh", "-c", 'sh -c "$0" "$1"; :', parent, SERVER];
+  const process = t.keva(["run", "a/", "--grace", "600", "--", ...script]);
+  await process.line(/start/);
+  process.signal("SIGTERM");
+  await process.line(/stopped/);
+});
 
 runTest("the guard of a program wakes only a few times a second", [], async (t) => {
   const process = t.keva(["run", "a/", "--", "sh", "-c", REPORTER]);

@@ -108,8 +108,6 @@ class Program implements GuardedProgram {
   #stopped: Promise<void> | undefined;
   #status: Deno.CommandStatus | undefined;
   #children: ProgramChildren | undefined;
-  /** Set from when the main process alone gets SIGTERM, until the commands of scripts get theirs. */
-  #shellTimer: ReturnType<typeof setTimeout> | undefined;
   #passing: Promise<void> | undefined;
   /** Which of its processes have got SIGTERM. */
   #terminated: "main" | "all" | undefined;
@@ -175,12 +173,10 @@ class Program implements GuardedProgram {
   /** Call this before the main process gets SIGTERM. It has a grace period to stop its commands. */
   #beginGrace(): ProgramChildren {
     if (this.#children !== undefined) return this.#children;
-    const children = new ProgramChildren(this.#pid as number, this.#processes as ProcessTree);
-    this.#shellTimer = setTimeout(async () => {
-      const hasCommands = await children.terminateCommands();
-      if (hasCommands && this.#stopped) this.#deadline = new Countdown(this.#options.graceMs);
-      this.#shellTimer = undefined;
-    }, this.#options.graceMs);
+    const [tree, { graceMs }] = [this.#processes as ProcessTree, this.#options];
+    const children = new ProgramChildren(this.#pid as number, { tree, graceMs });
+    clearInterval(this.#searching);
+    if (!this.#stopped) this.#searching = setInterval(() => void children.advance(), SEARCH_MS);
     return this.#children = children;
   }
 
@@ -199,11 +195,9 @@ class Program implements GuardedProgram {
       this.#deadline = new Countdown(Math.min(this.#deadline.leftMs, this.#options.graceMs));
       this.#tellGuard(true);
       if (this.#options.stopsChildren) await this.#stopInOrder();
-      clearTimeout(this.#shellTimer);
       const leftMs = () => this.#deadline.leftMs;
       if (this.#terminated === "all") await this.#processes.endWithin(leftMs);
       else await this.#processes.terminate(leftMs);
-      this.#children?.[Symbol.dispose]();
     }
     await this.#options.witness?.close();
     // Kill the guard process: if its input just ended, it would signal a possibly reused pid.
@@ -211,7 +205,7 @@ class Program implements GuardedProgram {
     await Promise.all([this.#guard.status, this.#orders.abort().catch(() => {})]);
   }
 
-  /** Sends SIGTERM to the main process, then to the commands of scripts, and then to the rest. */
+  /** Sends SIGTERM to the main process, and then to the others as they become due. */
   async #stopInOrder(): Promise<void> {
     // The search finds the latest children while their parent still runs.
     await this.#processes?.signal(0);
@@ -220,22 +214,22 @@ class Program implements GuardedProgram {
     await this.#passing;
     if (this.#terminated === "all") return;
     const children = this.#beginGrace();
-    if (this.#terminated === "main" || this.#signalMain("SIGTERM")) {
-      while (await this.#mustWaitFor(children)) {
-        await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-      }
-    }
-    await children.terminateAll();
+    if (this.#terminated === undefined) this.#signalMain("SIGTERM");
     this.#terminated = "all";
-  }
-
-  async #mustWaitFor(children: ProgramChildren): Promise<boolean> {
-    const isInGrace = this.#shellTimer !== undefined;
-    if (!isInGrace && this.#deadline.leftMs === 0) return false;
-    if (this.#status === undefined) return true;
-    // A script that was not killed by the signal has a trap, which may have forwarded the signal.
-    const mayBeStopping = !isInGrace || (children.isScript && this.endedBy === undefined);
-    return mayBeStopping && (await children.runningCommands()).length > 0;
+    // The margin lets the grace period of the children end first, despite the coarse wall clock.
+    let neededMs = this.#options.graceMs + POLL_MS;
+    while (true) {
+      if (neededMs > this.#deadline.leftMs) {
+        this.#deadline = new Countdown(neededMs);
+        this.#tellGuard(true);
+      }
+      // This is noted first, so that processes which become due at the deadline get their signal.
+      const isOver = this.#deadline.leftMs === 0;
+      const step = await children.advance();
+      neededMs = step.neededMs;
+      if (!step.isRunning || (isOver && neededMs === 0)) return;
+      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    }
   }
 
   #tellGuard(isStopping: boolean): void {
