@@ -116,6 +116,7 @@ export class Backups {
         backupId,
         nowMs,
         missing,
+        locationOf: async (member) => (await ask(member))?.backup?.location,
         onShared: () => isObjectStorage || known.noteShared(),
         onRecovered,
       });

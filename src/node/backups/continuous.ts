@@ -5,6 +5,7 @@
 
 import { ChangeKeeper, StoreError } from "../../backup/mod.ts";
 import { CHANGES_FORMAT_LEVEL, untilDeadline } from "../../base/mod.ts";
+import type { NodeId } from "../../raft/mod.ts";
 import type { ContinuousBackupStatus, LastBackup } from "../../wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { LogRetention } from "../snapshots/retention.ts";
@@ -16,6 +17,7 @@ type Context = NodeContext & { readonly time: ClusterTime; readonly retention: L
 type Options = Pick<ChangeWriterOptions, "plan" | "keeper" | "nowMs" | "missing" | "onShared"> & {
   readonly last: () => LastBackup | undefined;
   readonly backupId: () => string;
+  readonly locationOf: (member: NodeId) => Promise<string | undefined>;
   /** Called when the store works again after a failure. */
   readonly onRecovered: () => void;
 };
@@ -90,7 +92,7 @@ export class ContinuousBackup {
     const { clock, raft, retention } = this.#context;
     // A former leader keeps its writer, and goes on saving committed entries, until it learns who
     // leads now. Only then is the writer dropped.
-    if (this.#writer === undefined && raft.leader !== null) this.#leading = undefined;
+    if (this.#writer === undefined && raft.leader !== null) this.#endTerm(raft.leader);
     const writer = this.#leading?.writer ?? this.#beginTerm();
     this.#writer?.tick();
     const isDue = clock.now() >= this.#workAt || retention.needsSaveNow;
@@ -109,10 +111,10 @@ export class ContinuousBackup {
   async saveLast(): Promise<void> {
     const { clock, log } = this.#context;
     const writer = this.#leading?.writer;
-    if (writer === undefined) return;
-    const saving = Promise.resolve(this.#working).then(() => this.#work(writer));
+    if (writer === undefined && this.#working === undefined) return;
+    const saving = Promise.resolve(this.#working).then(() => writer && this.#work(writer));
     await untilDeadline(clock, saving, clock.now() + LAST_SAVE_MS);
-    const count = writer.unsavedCount ?? 0;
+    const count = writer?.unsavedCount ?? 0;
     if (count > 0 && writer === this.#writer) log.warn("last changes not backed up", { count });
   }
 
@@ -158,6 +160,18 @@ export class ContinuousBackup {
     });
     [this.#leading, this.#workAt] = [{ term: raft.term, id: backupId(), writer }, 0];
     return writer;
+  }
+
+  /** A successor with another location cannot save the rest of this term here, so this node does. */
+  #endTerm(successor: NodeId): void {
+    const { backupId, locationOf, plan: { store } } = this.#options;
+    const leading = this.#leading;
+    this.#leading = undefined;
+    if (leading === undefined || leading.id !== backupId()) return;
+    void Promise.all([locationOf(successor), this.#working]).then(([location = store.location]) => {
+      const isFree = this.#working === undefined && this.#leading === undefined;
+      if (location !== store.location && isFree) void this.#work(leading.writer);
+    });
   }
 
   #work(writer: ChangeWriter): Promise<void> {

@@ -140,7 +140,7 @@ export class BackupSchedule {
     const { self, raft } = this.#context;
     const { known: { last }, missing, keysId } = this.#options;
     // A follower would learn of its task only seconds later, and no changes are saved until then.
-    if (missing.hasMoved) return self;
+    if (missing.hasMoved && !this.#failed.has(self)) return self;
     const able = nodes.filter((status) =>
       status.id === self ||
       (status.backup !== undefined && status.backup.keysId === keysId &&

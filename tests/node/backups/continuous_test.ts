@@ -704,7 +704,8 @@ Deno.test("backups: a preferred leader that loses the location hands over", asyn
   await caughtUp(cluster);
 });
 
-Deno.test("backups: a leader with a new location goes on there before the others have it", async () => {
+/** Restarts a follower with the location "new", and begins to hand leadership to it. */
+async function withMovedLeader(): Promise<[SimCluster, SimDisk]> {
   const backup = { ...BACKUP };
   const [cluster, disk] = await started({ backup });
   const moved = await cluster.follower();
@@ -720,9 +721,25 @@ Deno.test("backups: a leader with a new location goes on there before the others
   await cluster.start(moved);
   await clock.advance(10_000);
   assert.equal(cluster.node(moved).status().backup?.accessProblem, undefined);
+  await write(cluster, 3);
   const others = new Set(cluster.ids.filter((id) => id !== moved));
   cluster.node(await cluster.leader()).parts.raft.transfer(others);
-  await clock.until(() => disk.list("new").some((name) => name.endsWith(".snap")), 1_000);
+  return [cluster, disk];
+}
+
+Deno.test("backups: a follower steps in if the leader cannot write to its new location", async () => {
+  const [cluster, disk] = await withMovedLeader();
+  const before = fullBackups(disk);
+  disk.faults.failSync = (path) => path.startsWith("new");
+  await write(cluster, 3);
+  await cluster.clock.until(() => fullBackups(disk) > before, 200_000);
+});
+
+Deno.test("backups: a leader with a new location goes on there before the others have it", async () => {
+  const [cluster, disk] = await withMovedLeader();
+  const last = Math.max(...cluster.ids.map((id) => cluster.node(id).applied));
+  await cluster.clock.until(() => disk.list("new").some((name) => name.endsWith(".snap")), 1_000);
+  assert.ok((await restoredState(disk, last)).ok, "the old location lacks its last writes");
   await write(cluster, 3);
   await caughtUp(cluster);
 });
