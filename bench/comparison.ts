@@ -9,6 +9,14 @@ export type Goal = {
   readonly bound: number;
 };
 
+export function atLeast(timesEtcd: number): Goal {
+  return { of: "ratio", relation: "≥", bound: timesEtcd };
+}
+
+export function atMost(timesEtcd: number): Goal {
+  return { of: "ratio", relation: "≤", bound: timesEtcd };
+}
+
 /** The measured values of one row. */
 export type Series = {
   readonly name: string;
@@ -85,12 +93,12 @@ function median(figure: Figure | undefined): string {
   return figure === undefined ? "–" : number(figure.median);
 }
 
-function medianAndSpread(figure: Figure | undefined): string {
+export function medianAndSpread(figure: Figure | undefined): string {
   if (figure === undefined) return "–";
   return `${median(figure)} (${number(figure.min)} – ${number(figure.max)})`;
 }
 
-function verdictText({ of, relation, bound, reached }: Verdict): string {
+export function verdictText({ of, relation, bound, reached }: Verdict): string {
   const goal = `${relation} ${bound}${of === "keva" ? "" : ` × ${TARGET_OF[of]}`}`;
   return reached === null ? goal : `${goal} ${reached ? "ok" : "SHORT"}`;
 }

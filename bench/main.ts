@@ -8,8 +8,9 @@ import { etcdKind } from "./etcd/target.ts";
 import { floorKind } from "./floor/target.ts";
 import { kevaKind } from "./keva/target.ts";
 import { describeCommit, describeMachine } from "./machine.ts";
-import { type Options, optionsOf, USAGE } from "./options.ts";
+import { type Options, optionsOf, PAGE_REPORT, USAGE } from "./options.ts";
 import { planMs } from "./plan.ts";
+import { publish } from "./publish.ts";
 import { joined, type Report, reportText, wrongAnswers } from "./report.ts";
 import { run } from "./run.ts";
 import { RealStage } from "./stage.ts";
@@ -89,7 +90,9 @@ async function measureAll(options: Options, directory: string, stage: RealStage)
   console.log(reportText(report!));
   const faults = [...failures, ...wrongAnswers(report!.details)];
   for (const fault of faults) console.error(fault);
-  return faults.length === 0 ? 0 : 1;
+  if (faults.length > 0) return 1;
+  if (json === PAGE_REPORT) await publish(joined(earlier, report!));
+  return 0;
 }
 
 /** Undefined if there is none. Throws if it is of another commit. */
@@ -97,7 +100,9 @@ function earlierReport(path: string, commit: string): Report | undefined {
   if (!existsSync(path)) return undefined;
   const report: Report = JSON.parse(Deno.readTextFileSync(path));
   if (report.commit === commit) return report;
-  throw new Error(`${path} is of commit ${report.commit}, not ${commit}; delete it to begin anew`);
+  throw new Error(
+    `${path} is of commit ${report.commit}, not ${commit}; run --page without --only`,
+  );
 }
 
 const options = orUsage(USAGE, () => optionsOf(Deno.args));

@@ -1,7 +1,7 @@
 /** Measures a round of a workload on a target, including CPU time and memory. */
 
 import type { Target } from "./target.ts";
-import { type Usage, usageOf } from "./usage.ts";
+import { cpuSecondsOf, type Usage, usageOf } from "./usage.ts";
 import type { Data, Workload } from "./workload.ts";
 
 const FILL_CLIENTS = 64;
@@ -58,10 +58,10 @@ export async function measure(target: Target, round: Round): Promise<Sample> {
   const { nodes, generatorPid } = target;
   const leader = await target.leader();
   const edges: { nodes: Usage[]; generator: Usage }[] = [];
+  const exact = (pid: number): Usage => ({ ...usageOf(pid), cpuSeconds: cpuSecondsOf(pid) });
   const load = await target.load(
     { kind: "round", ...round },
-    () =>
-      edges.push({ nodes: nodes.map(({ pid }) => usageOf(pid)), generator: usageOf(generatorPid) }),
+    () => edges.push({ nodes: nodes.map(({ pid }) => exact(pid)), generator: exact(generatorPid) }),
   );
   const [begin, end] = edges;
   if (begin === undefined || end === undefined) {
@@ -92,6 +92,11 @@ export async function measure(target: Target, round: Round): Promise<Sample> {
     generatorCpuSecondsPer1000: generatorCpu / operations * 1000,
     generatorBusy: generatorCpu / elapsedMs * 1000,
   };
+}
+
+/** Reverses the order in every second round, so that no target always follows the same one. */
+export function inTurn<T>(targets: readonly T[], round: number): readonly T[] {
+  return round % 2 === 1 ? targets.toReversed() : targets;
 }
 
 /**

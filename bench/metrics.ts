@@ -3,10 +3,9 @@
 import type { Metrics } from "./target.ts";
 
 /** The metrics of the nodes at these ports of 127.0.0.1. */
-export function metricsOf(ports: readonly number[], token?: string): Promise<readonly Metrics[]> {
-  const headers = { ...token !== undefined && { authorization: `Bearer ${token}` } };
+export function metricsOf(ports: readonly number[]): Promise<readonly Metrics[]> {
   return Promise.all(ports.map(async (port) => {
-    const response = await fetch(`http://127.0.0.1:${port}/metrics`, { headers });
+    const response = await fetch(`http://127.0.0.1:${port}/metrics`);
     return parseMetrics(await response.text());
   }));
 }

@@ -12,8 +12,9 @@ export const USAGE =
 
   --quick         only the rows with a goal, in fewer and shorter rounds
   --grpc          other rows, in which the same client uses etcd's API on Keva and on etcd
-  --page          the rows and experiments of docs/performance.md, or some of them with --only;
-                  adds them to bench/report.json, which must be absent or of the same commit
+  --page          measures all published figures, and writes bench/report.json and the pages;
+                  with --only, replaces some in a report of the same commit; with --json, writes
+                  only that file
   --only PATTERN  the rows and experiments whose name matches a regular expression, as in
                   --only 'writes, 64|reads of'; experiments run only if they are named
   --targets LIST  what is measured (default keva,etcd; without etcd if it is not available);
@@ -22,10 +23,10 @@ export const USAGE =
   --against FILE  another binary of Keva instead of etcd; the effect of a change shows best
                   in many short rounds, --rounds 15 --seconds 1.5
   --json FILE     also writes all figures and rounds as JSON, after the rows and each experiment
-  --rounds N      the rounds of each row, and of the experiments with much data or restarts
+  --rounds N      the rounds of each row (default 5) and experiment (default 3)
   --seconds S     the measured time of each round
-  --keys N        the number of keys with values of 256 bytes
-  --scale X       multiplies the sizes and durations of the experiments with much data or floods
+  --keys N        the number of keys with values of 256 bytes in the rows
+  --scale X       multiplies the sizes and durations of the experiments
   --dir DIR       the directory for the data during the run (default dist/, not the system's
                   temporary directory, which may be memory)
 
@@ -110,7 +111,7 @@ export function optionsOf(args: string[]): Options | undefined {
     targetsNamed: page || targets !== undefined,
     against,
     json: json ?? (page ? PAGE_REPORT : undefined),
-    addsToJson: page,
+    addsToJson: page && only !== undefined,
     scale: flags.scale ?? 1,
     rounds,
     dir,

@@ -17,7 +17,7 @@ export type Plan = {
 export type PlanOptions = {
   readonly quick: boolean;
   readonly isGrpc?: boolean;
-  /** Whether only the rows of docs/performance.md can be selected. */
+  /** Whether only the published rows can be selected. */
   readonly isPage?: boolean;
   /** Selects rows by name. */
   readonly only?: RegExp;
@@ -26,22 +26,17 @@ export type PlanOptions = {
   readonly measureMs?: number;
 };
 
-/** Takes less than ten minutes with two targets. */
-const THOROUGH = { rounds: 5, warmupMs: 400, measureMs: 2_400 };
-/** Takes less than three minutes with two targets. Shows only large differences. */
-const QUICK = { rounds: 3, warmupMs: 300, measureMs: 1_200 };
-/** Takes about three minutes with two targets. */
-const GRPC = { rounds: 5, warmupMs: 400, measureMs: 1_200 };
-/** Takes about two minutes with two targets. */
-const PAGE = GRPC;
-const PAGE_ROWS = /^((writes|reads), (1|64) clients?|writes at 1,000\/s)$/;
+const THOROUGH = { rounds: 5, warmupMs: 400, measureMs: 1_200 };
+/** Shows only large differences. */
+const QUICK = { rounds: 3, warmupMs: 300, measureMs: 900 };
+const UNPUBLISHED = /90\/10|16 KiB/;
 
 export function planOf(options: PlanOptions): Plan {
   const { quick, isGrpc = false, isPage = false, only, keys, rounds, measureMs } = options;
-  const base = quick ? QUICK : isGrpc ? GRPC : isPage ? PAGE : THOROUGH;
+  const base = quick ? QUICK : THOROUGH;
   const rows = allRows(keys ?? KEYS, isGrpc).filter((row) =>
     only === undefined ? !quick || hasGoal(row) : only.test(workloadName(row.workload))
-  ).filter(({ workload }) => !isPage || PAGE_ROWS.test(workloadName(workload)));
+  ).filter(({ workload }) => !isPage || !UNPUBLISHED.test(workloadName(workload)));
   return {
     rows,
     isGrpc,

@@ -62,7 +62,9 @@ export function notesOf(samples: readonly Sample[], { cores, load1 }: Machine): 
   if (load1 > cores / 4) {
     notes.push(`The machine was busy before the benchmark began (load ${load1.toFixed(2)}).`);
   }
-  for (const [target, rounds] of Map.groupBy(samples, ({ target }) => target)) {
+  const clusterOf = ({ target, workload: { setup } }: Sample) =>
+    setup ? `${target}, ${setup}` : target;
+  for (const [target, rounds] of Map.groupBy(samples, clusterOf)) {
     const leaders = new Set(rounds.map(({ nodes }) => nodes.find(({ leads }) => leads)?.name));
     if (leaders.size > 1) notes.push(`${target}: the leader changed between rounds.`);
   }

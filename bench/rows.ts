@@ -1,9 +1,17 @@
 /** The workloads of the benchmark, their compared figures, and the goals. */
 
-import type { Goal, Series } from "./comparison.ts";
+import { atLeast, atMost, type Goal, type Series } from "./comparison.ts";
 import type { Sample } from "./measure.ts";
+import type { Shape } from "./target.ts";
 import type { Usage } from "./usage.ts";
-import { type Data, VALUE_BYTES, WATCHES, type Workload, workloadName } from "./workload.ts";
+import {
+  type Data,
+  type Setup,
+  VALUE_BYTES,
+  WATCHES,
+  type Workload,
+  workloadName,
+} from "./workload.ts";
 
 export type Measure = "perSecond" | "events" | "p50Ms" | "p99Ms" | "cpuMicros";
 
@@ -30,7 +38,15 @@ const LATENCIES: Row["compared"] = [
   { measure: "p99Ms", goals: [atMost(1)] },
 ];
 
-const PARALLEL_WRITES = rate(atLeast(1.9), atLeast(0.85, "floor"));
+export const SHAPES: Readonly<Record<Setup, Shape>> = {
+  "secure": { secure: true },
+  "2 ms apart": { roundTripMs: 2 },
+  "30 ms apart": { roundTripMs: 30 },
+  "one node": { alone: true },
+};
+
+/** More would take minutes to write when each write waits for a distant node. */
+const DISTANT_KEYS_MAX = 10_000;
 
 /**
  * The rows for each system's own API, or for etcd's. `keys` is the number of keys with values of the
@@ -46,7 +62,7 @@ export function allRows(keys: number, isGrpc: boolean): Row[] {
   };
   const row = (changes: Partial<Workload>, ...compared: Row["compared"]): Row => ({
     workload: { ...usual, ...changes },
-    compared,
+    compared: [...compared, { measure: "cpuMicros", goals: [] }],
   });
   if (isGrpc) {
     const [even, ahead] = [rate(atLeast(1)), rate(atLeast(1.5))];
@@ -61,29 +77,31 @@ export function allRows(keys: number, isGrpc: boolean): Row[] {
       row({ grpc: "watch", hot: true, clients: 8 }, { measure: "events", goals: [atLeast(1)] }),
     ];
   }
+  const parallel = (on: Partial<Workload>, times: number) =>
+    [0, 1].flatMap((readShare) =>
+      [64, 256].map((clients) => row({ ...on, readShare, clients }, rate(atLeast(times))))
+    );
+  const main = (on: Partial<Workload>) => [
+    row({ ...on, clients: 1 }, rate(atLeast(1.1))),
+    row({ ...on, clients: 1, readShare: 1 }, rate()),
+    ...parallel(on, 2),
+  ];
+  const paced = { perSecond: 1_000, clients: PACED_CLIENTS };
+  const data = { ...usual.data, keys: Math.min(keys, DISTANT_KEYS_MAX) };
   return [
-    row({ clients: 1 }, rate(atLeast(0.7, "floor"))),
-    row({ clients: 16 }, PARALLEL_WRITES),
-    row(
-      { clients: 64 },
-      PARALLEL_WRITES,
-      { measure: "p99Ms", goals: [atMost(0.5)] },
-      { measure: "cpuMicros", goals: [] },
-    ),
-    row({ clients: 256 }, PARALLEL_WRITES),
-    row({ clients: 1, readShare: 1 }, rate()),
-    row({ clients: 16, readShare: 1 }, rate()),
-    row({ clients: 64, readShare: 1 }, rate()),
-    row({ clients: 256, readShare: 1 }, rate(atLeast(1.4))),
-    row({ clients: 64, readShare: 0.9 }, rate()),
-    row({ data: OF_1_KIB }, rate()),
-    row({ data: OF_1_KIB, readShare: 1 }, rate()),
+    ...main({}),
+    row({ readShare: 0.9 }, rate()),
     row({ data: OF_16_KIB }, rate()),
     row({ data: OF_16_KIB, readShare: 1 }, rate()),
-    row({ hot: true }, rate()),
-    row({ hot: true, readShare: 1 }, rate()),
-    row({ perSecond: 1_000, clients: PACED_CLIENTS }, ...LATENCIES),
-    row({ perSecond: 5_000, clients: PACED_CLIENTS, readShare: 0.9 }, ...LATENCIES),
+    row(paced, ...LATENCIES),
+    ...main({ setup: "secure" }),
+    row({ ...paced, setup: "secure" }, ...LATENCIES),
+    ...(["2 ms apart", "30 ms apart"] as const).flatMap((setup) => [
+      row({ setup, data, clients: 1 }, rate(atLeast(1.1)), { measure: "p50Ms", goals: [] }),
+      row({ setup, data }, rate()),
+      row({ setup, data, readShare: 1 }, rate()),
+    ]),
+    ...parallel({ setup: "one node" }, 1.1),
   ];
 }
 
@@ -114,7 +132,7 @@ export function memorySeries(
     nodes.map(({ rssBytes }) => rssBytes / KIB / KIB).sort((a, b) => a - b);
   return {
     name: `memory per node, ${keys.toLocaleString("en")} keys: RSS MiB`,
-    goal: keys === KEYS ? atMost(1) : null,
+    goal: null,
     values: Object.fromEntries(Object.entries(used).map(([name, nodes]) => [name, mib(nodes)])),
   };
 }
@@ -137,12 +155,4 @@ const VALUE: Readonly<Record<Measure, (sample: Sample) => number>> = {
 
 function rate(...goals: Goal[]): Compared {
   return { measure: "perSecond", goals };
-}
-
-function atLeast(times: number, of: Goal["of"] = "ratio"): Goal {
-  return { of, relation: "≥", bound: times };
-}
-
-function atMost(times: number): Goal {
-  return { of: "ratio", relation: "≤", bound: times };
 }

@@ -4,11 +4,11 @@ import { compare, type Series } from "./comparison.ts";
 import { detailName, detailsOf } from "./details.ts";
 import { number } from "./figures.ts";
 import { fillAll } from "./fill.ts";
-import { measure, type Sample, untilIdle } from "./measure.ts";
+import { inTurn, measure, type Sample, untilIdle } from "./measure.ts";
 import type { Options } from "./options.ts";
 import { leftOut, type Plan, roundsOf } from "./plan.ts";
 import { headline, notesOf, type Report } from "./report.ts";
-import { seriesOf } from "./rows.ts";
+import { seriesOf, SHAPES } from "./rows.ts";
 import type { RealStage } from "./stage.ts";
 import type { Target } from "./target.ts";
 
@@ -38,14 +38,16 @@ export async function* run(
     notes: [...notes, ...notesOf(samples, machine)],
     samples,
   });
-  if (plan.rows.length > 0) {
-    console.log(`left out: ${leftOut(plan).join("; ") || "nothing"}`);
-    const memory = await stage.withAll(async (targets) => {
-      const memory = await fillAll(plan, targets);
-      samples.push(...await runRounds(plan, targets));
-      return memory;
-    }, { isGrpc: plan.isGrpc });
-    series.push(...plan.rows.flatMap((row) => seriesOf(row, samples)), ...memory);
+  if (plan.rows.length > 0) console.log(`left out: ${leftOut(plan).join("; ") || "nothing"}`);
+  for (const [setup, rows] of Map.groupBy(plan.rows, ({ workload }) => workload.setup)) {
+    // The floor exists only as three plain nodes.
+    const names = setup ? stage.targets : targets.map(({ name }) => name);
+    const memory = await stage.withAll(names, async (targets) => {
+      const memory = await fillAll({ ...plan, rows }, targets);
+      samples.push(...await runRounds({ ...plan, rows }, targets));
+      return setup ? [] : memory;
+    }, { isGrpc: plan.isGrpc, ...setup && SHAPES[setup] });
+    series.push(...rows.flatMap((row) => seriesOf(row, samples)), ...memory);
     yield report();
   }
   for (const experiment of experiments) {
@@ -67,9 +69,7 @@ async function runRounds(plan: Plan, targets: readonly Target[]): Promise<Sample
   const samples: Sample[] = [];
   await untilIdle(targets);
   for (const [at, workload] of [...roundsOf(plan)].entries()) {
-    // The order changes with each round, so that no target always follows the same one.
-    const isReversed = Math.floor(at / plan.rows.length) % 2 === 1;
-    for (const target of isReversed ? targets.toReversed() : targets) {
+    for (const target of inTurn(targets, Math.floor(at / plan.rows.length))) {
       const sample = await measure(target, { workload, warmupMs, measureMs });
       samples.push(sample);
       if (workload.readShare < 1) await untilIdle(targets);

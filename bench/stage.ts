@@ -61,14 +61,17 @@ export class RealStage implements Stage {
     }
   }
 
-  /** Starts a cluster of each kind. */
-  withAll<T>(run: (targets: readonly Target[]) => Promise<T>, shape?: Shape): Promise<T> {
+  withAll<T>(
+    names: readonly TargetName[],
+    run: (targets: readonly Target[]) => Promise<T>,
+    shape?: Shape,
+  ): Promise<T> {
     const start = (names: readonly TargetName[], started: readonly Target[]): Promise<T> => {
       const [name, ...rest] = names;
       if (name === undefined) return run(started);
       return this.with(name, (target) => start(rest, [...started, target]), shape);
     };
-    return start(this.kinds.map(({ name }) => name), []);
+    return start(names, []);
   }
 
   say(progress: string): void {

@@ -68,8 +68,10 @@ export type Shape = {
   readonly batched?: true;
   /** Whether the clients use etcd's API. For Keva only. */
   readonly isGrpc?: boolean;
-  /** Whether every read from a value file takes 10 ms longer. For Keva only. */
-  readonly hasSlowReads?: true;
+  /** Whether clients use TLS and a token, and nodes authenticate and encrypt their links. */
+  readonly secure?: true;
+  /** The time that a relay adds to each round trip between two nodes. */
+  readonly roundTripMs?: number;
 };
 
 /** A program of which clusters can be created. */
@@ -81,28 +83,6 @@ export type TargetKind = {
   make(directory: string, shape?: Shape): Target;
 };
 
-/** A program and its arguments. */
-export type Command = readonly [program: string, ...args: string[]];
-
-export type BackupCommands = {
-  /** Saves a backup, sent by the first node, in a new file. */
-  readonly save: (file: string) => Command;
-  /** Makes the data directory of the first node of a new cluster. */
-  readonly restore: (file: string, directory: string) => Command;
-};
-
-export type MemberCommands = {
-  /** Their number, as the node `at` knows it. */
-  voters(at: string): Promise<number>;
-  /**
-   * Deletes the data of a killed node, and runs the commands for its replacement at the node `at`.
-   * `start` runs the new node, and resolves when it votes and serves reads.
-   */
-  replace(name: string, at: string): Promise<{ commands: number; start(): Promise<void> }>;
-  /** Resolves when a new node votes. For Keva only. */
-  add?(name: string, priority: "normal" | "idle"): Promise<void>;
-};
-
 export interface Target {
   readonly name: TargetName;
   /** The directory of the nodes' data. */
@@ -112,8 +92,8 @@ export interface Target {
   readonly generatorPid: number;
   /** The ports for clients on 127.0.0.1. */
   readonly ports: readonly number[];
-  /** The first bytes of a client, so that the node treats an idle connection as a client's. */
-  readonly greeting: Uint8Array;
+  /** The program of the nodes and of the commands. For Keva only. */
+  readonly binary?: string;
   /** The first node's client, with the operator's token if the nodes use TLS. For Keva only. */
   readonly operator?: HttpClient;
   /** Starts all stopped nodes. Resolves when all serve reads and writes. */
@@ -125,9 +105,11 @@ export interface Target {
   metrics(): Promise<readonly Metrics[]>;
   /** Sends SIGKILL to the node with this name. */
   kill(name: string): Promise<void>;
-  /** Absent: the members cannot change. */
-  readonly members?: MemberCommands;
-  backupCommands(): Promise<BackupCommands>;
+  /**
+   * Deletes the data of a killed node, and announces its replacement at the node `at`. The returned
+   * function runs the new node, and resolves when it votes and serves reads.
+   */
+  replace(name: string, at: string): Promise<() => Promise<void>>;
   /** Ends all its processes. May be called at any time. */
   stop(): Promise<void>;
 }

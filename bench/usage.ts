@@ -26,6 +26,20 @@ export function usageOf(pid: number): Usage {
   };
 }
 
+/** Reads the CPU clock of a process. The ticks of /proc are too coarse for a node with little work. */
+export function cpuSecondsOf(pid: number): number {
+  const libc = Deno.dlopen("libc.so.6", {
+    clock_getcpuclockid: { parameters: ["i32", "buffer"], result: "i32" },
+    clock_gettime: { parameters: ["i32", "buffer"], result: "i32" },
+  });
+  const [clock, time] = [new Int32Array(1), new BigInt64Array(2)];
+  const failed = libc.symbols.clock_getcpuclockid(pid, clock) ||
+    libc.symbols.clock_gettime(clock[0]!, time);
+  libc.close();
+  if (failed) throw new Error(`process ${pid} has ended`);
+  return Number(time[0]) + Number(time[1]) / 1e9;
+}
+
 /** The highest `rssBytes` so far. */
 export function peakBytesOf(pid: number): number {
   return bytesOf(Deno.readTextFileSync(`/proc/${pid}/status`), "VmHWM");
@@ -41,7 +55,7 @@ function bytesOf(status: string, name: string): number {
 }
 
 /** The CPU time of the main thread, which runs the event loop. */
-export function mainThreadMs(pid: number): number {
+function mainThreadMs(pid: number): number {
   return Number(Deno.readTextFileSync(`/proc/${pid}/task/${pid}/schedstat`).split(" ")[0]) / 1e6;
 }
 

@@ -13,6 +13,8 @@ export type Data = {
   readonly batched?: true;
 };
 
+export type Setup = "secure" | "2 ms apart" | "30 ms apart" | "one node";
+
 export type Workload = {
   readonly data: Data;
   /** The share of reads: 0 for writes only, 1 for reads only. */
@@ -23,8 +25,8 @@ export type Workload = {
   readonly hot: boolean;
   /** The fixed rate of requests. Null if each client sends the next one after its answer. */
   readonly perSecond: number | null;
-  /** Whether each write has an idempotency key. For Keva only. */
-  readonly once?: true;
+  /** How the cluster differs from three nodes with default settings. */
+  readonly setup?: Setup;
   /**
    * What a request through etcd's API does. `key`: it reads or writes one key. `prefix`: it reads the
    * key's group. `compare`: it writes if the key has the revision of its last write. `watch`: it
@@ -43,10 +45,10 @@ const KIB = 1024;
 
 /** A unique name with all properties of the workload. */
 export function workloadName(workload: Workload): string {
-  const { data, readShare, clients, hot, perSecond, once } = workload;
+  const { data, readShare, clients, hot, perSecond, setup } = workload;
   const size = data.valueBytes === VALUE_BYTES ? "" : ` of ${data.valueBytes / KIB} KiB`;
   const kind = workload.grpc === undefined ? kindOf(readShare) : `gRPC ${callOf(workload)}`;
-  const what = `${kind}${size}${hot ? " of one key" : ""}${once ? " once" : ""}`;
+  const what = `${setup ? `${setup}, ` : ""}${kind}${size}${hot ? " of one key" : ""}`;
   if (perSecond !== null) return `${what} at ${perSecond.toLocaleString("en")}/s`;
   return `${what}, ${clients} client${clients === 1 ? "" : "s"}`;
 }

@@ -33,12 +33,17 @@ export function opening(): Uint8Array {
 }
 
 /** The header block of a call to the gRPC method at `path`. */
-export function encodeRequestHeaders(path: string, authority: string): Uint8Array {
+export function encodeRequestHeaders(
+  path: string,
+  authority: string,
+  { token }: { token?: string | undefined } = {},
+): Uint8Array {
   const writer = new FrameWriter().u8(0x83).u8(0x86); // POST and http in the static table
   writeField(writer, ":path", path);
   writeField(writer, ":authority", authority);
   writeField(writer, "content-type", "application/grpc");
   writeField(writer, "te", "trailers");
+  if (token !== undefined) writeField(writer, "token", token);
   return writer.take();
 }
 

@@ -50,8 +50,8 @@ export class Http2Connection extends Connection {
     super(tcp, opening());
   }
 
-  static async connect(port: number): Promise<Http2Connection> {
-    return new Http2Connection(await connectTo(port));
+  static async connect(port: number, ca?: string): Promise<Http2Connection> {
+    return new Http2Connection(await connectTo(port, { ca, alpn: "h2" }));
   }
 
   /** Makes a call and checks each message of its answer. Returns the fault, or null. Never rejects. */

@@ -36,8 +36,9 @@ export class KvCall {
   /** Wherever the message has the key or its prefix. A value begins with its key. */
   readonly #keysAt: number[] = [];
 
-  constructor(kind: CallKind, { port, valueBytes }: Place) {
-    const headers = encodeRequestHeaders(`/etcdserverpb.KV/${METHOD[kind]}`, `127.0.0.1:${port}`);
+  constructor(kind: CallKind, { port, valueBytes, token }: Place) {
+    const path = `/etcdserverpb.KV/${METHOD[kind]}`;
+    const headers = encodeRequestHeaders(path, `127.0.0.1:${port}`, { token });
     const message = Buffer.concat(messageOf(kind, valueBytes));
     this.frames = new CallFrames(headers, message);
     this.#isPrefix = kind === "prefix";

@@ -92,11 +92,11 @@ class GrpcSession implements Session {
   }
 }
 
-export function grpcProtocol({ job, ports }: Job): Protocol {
+export function grpcProtocol({ job, ports, token, ca }: Job): Protocol {
   const mode = job.kind === "round" ? job.workload.grpc : job.kind === "fill" ? "fill" : "key";
   const protocol = new SharedProtocol(
-    Http2Connection.connect,
-    (connect, place) => new GrpcSession(connect, place, mode),
+    (port) => Http2Connection.connect(port, ca),
+    (connect, place) => new GrpcSession(connect, { ...place, token }, mode),
   );
   return mode === "watch" ? new Watched(protocol, ports) : protocol;
 }

@@ -1,19 +1,17 @@
 /**
  * A cluster of etcd on this machine, with its load generator. All settings have their defaults,
- * including those for durability, except for the maximum size of the store, because the benchmark
- * writes more than the default of 2 GiB.
+ * including those for durability, except for the two constants below and what a `Shape` asks for.
  */
 
 import { freePorts } from "../../tests/support/ports.ts";
-import { output, RunningProcess } from "../../tests/e2e/support/process.ts";
+import { printed, RunningProcess } from "../../tests/e2e/support/process.ts";
 import { until } from "../../tests/support/wait.ts";
 import { LoadProcess } from "../load/process.ts";
 import { metricsOf } from "../metrics.ts";
+import { Relay } from "../relay.ts";
 import {
-  type BackupCommands,
   type Load,
   type LoadJob,
-  type MemberCommands,
   type Metrics,
   type OnEdge,
   type Shape,
@@ -23,15 +21,26 @@ import {
   type TargetNode,
 } from "../target.ts";
 import { BATCH_KEYS } from "../workload.ts";
-import { opening } from "./frames.ts";
+import { enableAuth, tlsSettings, writeCertificates } from "./guarded.ts";
 import { findEtcd, findEtcdctl } from "./install.ts";
 
-/** The quota counts the file, which also has old revisions and partly filled pages. */
+/** The benchmark writes more than the default of 2 GiB, which also counts old revisions. */
 const QUOTA_BYTES = 64 * 2 ** 30;
-/** The default. */
-const SNAPSHOT_COUNT = 100_000;
+/**
+ * This is the default since etcd 3.6. Debian's 3.5 keeps ten times as many entries in memory and
+ * reads them at a start, which would flatter Keva.
+ */
+const SNAPSHOT_COUNT = 10_000;
 
-type Member = { readonly name: string; readonly clientUrl: string; readonly peerUrl: string };
+type Member = {
+  readonly name: string;
+  readonly clientUrl: string;
+  /** The benchmark itself asks here, always without TLS. */
+  readonly httpUrl: string;
+  readonly peerUrl: string;
+  /** It differs from `peerUrl` behind a relay. */
+  readonly listenPeerUrl: string;
+};
 
 /** Rejects with the reason if etcd can neither be found nor downloaded. */
 export async function etcdKind(): Promise<TargetKind> {
@@ -46,12 +55,14 @@ export async function etcdKind(): Promise<TargetKind> {
 class EtcdTarget implements Target {
   readonly name = "etcd";
   readonly directory: string;
-  readonly greeting = opening();
   readonly #binary: string;
   readonly #shape: Shape;
   readonly #members: readonly Member[];
   readonly #generator = new LoadProcess(new URL("./load.ts", import.meta.url).href);
   readonly #processes = new Map<string, RunningProcess>();
+  readonly #relays: Relay[] = [];
+  #ca: string | undefined;
+  #token: string | undefined;
 
   /** The nodes store their data in `directory`. */
   constructor(binary: string, directory: string, shape: Shape = {}) {
@@ -59,12 +70,19 @@ class EtcdTarget implements Target {
     this.#shape = shape;
     this.#binary = binary;
     this.directory = directory;
-    const ports = freePorts(2 * names.length);
-    this.#members = names.map((name, i) => ({
-      name,
-      clientUrl: `http://127.0.0.1:${ports[2 * i]}`,
-      peerUrl: `http://127.0.0.1:${ports[2 * i + 1]}`,
-    }));
+    const { secure, roundTripMs } = shape;
+    const url = (port: number) => `${secure ? "https" : "http"}://127.0.0.1:${port}`;
+    this.#members = names.map((name) => {
+      const [client, http, from, to] = freePorts(4) as [number, number, number, number];
+      if (roundTripMs !== undefined) this.#relays.push(new Relay({ from, to, roundTripMs }));
+      return {
+        name,
+        clientUrl: url(client),
+        httpUrl: `http://127.0.0.1:${secure ? http : client}`,
+        peerUrl: url(from),
+        listenPeerUrl: url(roundTripMs === undefined ? from : to),
+      };
+    });
   }
 
   get nodes(): readonly TargetNode[] {
@@ -84,137 +102,94 @@ class EtcdTarget implements Target {
   }
 
   async start(): Promise<void> {
+    if (this.#shape.secure) this.#ca ??= await writeCertificates(this.directory);
     for (const member of this.#members) {
       if (this.#processes.get(member.name)?.isRunning !== true) this.#start(member);
     }
     await Promise.all(this.#members.map((member) => this.#ready(member)));
+    if (this.#shape.secure) this.#token ??= await enableAuth(this.#members[0]!.httpUrl);
   }
 
   load(job: LoadJob, onEdge: OnEdge): Promise<Load> {
-    return this.#generator.run({ job, ports: this.ports }, onEdge);
+    return this.#generator.run(
+      { job, ports: this.ports, token: this.#token, ca: this.#ca },
+      onEdge,
+    );
   }
 
   async leader(): Promise<string> {
     return await until("the leader of etcd", async () => {
-      for (const { name, clientUrl } of this.#members) {
-        const status = await ask(`${clientUrl}/v3/maintenance/status`, {
-          method: "POST",
-          body: "{}",
-        });
-        if (status?.leader === status?.header?.member_id) return name;
-      }
-      return undefined;
+      const at = (await this.metrics()).findIndex((one) => one.get("etcd_server_is_leader") === 1);
+      return this.#members[at]?.name;
     });
   }
 
   metrics(): Promise<readonly Metrics[]> {
-    return metricsOf(this.ports);
+    return metricsOf(this.#members.map(({ httpUrl }) => Number(new URL(httpUrl).port)));
   }
 
   async kill(name: string): Promise<void> {
     await this.#processes.get(name)?.kill();
   }
 
-  readonly members: MemberCommands = {
-    voters: async (at) => {
-      const url = `${this.#member(at).clientUrl}/v3/cluster/member/list`;
-      return (await ask(url, { method: "POST", body: "{}" }))?.members?.length ?? NaN;
-    },
-    replace: async (name, at) => {
-      const member = this.#member(name);
-      await Deno.remove(`${this.directory}/etcd-${name}`, { recursive: true });
-      let commands = 0;
-      const run = async (...words: string[]) => {
-        commands++;
-        const args = [`--endpoints=${this.#member(at).clientUrl}`, "member", ...words];
-        const { code, stdout, stderr } = await output(await findEtcdctl(), { args });
-        if (code !== 0) throw new Error(`etcdctl ${args.join(" ")}: ${stderr}`);
-        return new TextDecoder().decode(stdout);
-      };
-      // Members are removed by their ids, not by their names.
-      const [, id = ""] = new RegExp(`^(\\w+), \\w+, ${name},`, "m").exec(await run("list")) ?? [];
-      await run("remove", id);
-      await run("add", name, `--peer-urls=${member.peerUrl}`);
-      const start = () => {
-        this.#start(member, "existing");
-        return this.#ready(member);
-      };
-      return { commands, start };
-    },
-  };
+  async replace(name: string, at: string): Promise<() => Promise<void>> {
+    const member = this.#member(name);
+    await Deno.remove(`${this.directory}/etcd-${name}`, { recursive: true });
+    const etcdctl = await findEtcdctl();
+    const run = (...words: string[]) =>
+      printed(etcdctl, { args: [`--endpoints=${this.#member(at).clientUrl}`, "member", ...words] });
+    // Members are removed by their ids, not by their names.
+    const [, id = ""] = new RegExp(`^(\\w+), \\w+, ${name},`, "m").exec(await run("list")) ?? [];
+    await run("remove", id);
+    await run("add", name, `--peer-urls=${member.peerUrl}`);
+    return () => {
+      this.#start(member, "existing");
+      return this.#ready(member);
+    };
+  }
 
   #member(name: string): Member {
     return this.#members.find((member) => member.name === name)!;
   }
 
-  async backupCommands(): Promise<BackupCommands> {
-    const etcdctl = await findEtcdctl();
-    const { name, clientUrl, peerUrl } = this.#members[0]!;
-    const place = [
-      `--name=${name}`,
-      `--initial-cluster=${this.#initialCluster}`,
-      `--initial-advertise-peer-urls=${peerUrl}`,
-    ];
-    return {
-      save: (file) => [etcdctl, `--endpoints=${clientUrl}`, "snapshot", "save", file],
-      restore: (
-        file,
-        directory,
-      ) => [etcdctl, "snapshot", "restore", file, `--data-dir=${directory}`, ...place],
-    };
-  }
-
   async stop(): Promise<void> {
     const processes = [...this.#processes.values()];
     await Promise.all([this.#generator.stop(), ...processes.map((process) => process.kill())]);
+    await Promise.all(this.#relays.splice(0).map((relay) => relay.close()));
   }
 
   get #initialCluster(): string {
     return this.#members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",");
   }
 
-  #start({ name, clientUrl, peerUrl }: Member, clusterState = "new"): void {
+  #start({ name, clientUrl, httpUrl, peerUrl, listenPeerUrl }: Member, clusterState = "new"): void {
     const settings = {
       "name": name,
       "data-dir": `${this.directory}/etcd-${name}`,
       "listen-client-urls": clientUrl,
       "advertise-client-urls": clientUrl,
-      "listen-peer-urls": peerUrl,
+      "listen-peer-urls": listenPeerUrl,
       "initial-advertise-peer-urls": peerUrl,
       "initial-cluster": this.#initialCluster,
       "initial-cluster-state": clusterState,
       "quota-backend-bytes": QUOTA_BYTES,
       ...this.#shape.compacts && { "auto-compaction-retention": "1m" },
-      ...this.#shape.batched && { "snapshot-count": SNAPSHOT_COUNT / BATCH_KEYS },
+      "snapshot-count": SNAPSHOT_COUNT / (this.#shape.batched ? BATCH_KEYS : 1),
+      // If HTTP shared the port with TLS, gRPC would take a slower way through Go's HTTP server.
+      ...this.#shape.secure &&
+        { ...tlsSettings(this.directory), "listen-client-http-urls": httpUrl },
     };
     const args = Object.entries(settings).map(([name, value]) => `--${name}=${value}`);
     this.#processes.set(name, new RunningProcess(this.#binary, { args }));
   }
 
   /** Waits until this node serves linearizable reads. */
-  async #ready({ name, clientUrl }: Member): Promise<void> {
+  async #ready({ name, httpUrl }: Member): Promise<void> {
     await until(`etcd ${name} ready`, async () => {
       const process = this.#processes.get(name) as RunningProcess;
       if (!process.isRunning) throw new Error(`etcd ${name} ended:\n${process.text}`);
-      return (await ask(`${clientUrl}/health`))?.health === "true";
+      return await fetch(`${httpUrl}/health`, { signal: AbortSignal.timeout(2_000) })
+        .then((response) => response.json()).then(({ health }) => health === "true", () => false);
     }, START_MS_MAX);
-  }
-}
-
-/** The fields that are used of answers in JSON. */
-type Answer = {
-  readonly members?: readonly unknown[];
-  readonly health?: string;
-  readonly leader?: string;
-  readonly header?: { readonly member_id?: string };
-};
-
-/** Undefined if the node does not answer. */
-async function ask(url: string, options: RequestInit = {}): Promise<Answer | undefined> {
-  try {
-    const response = await fetch(url, { ...options, signal: AbortSignal.timeout(2_000) });
-    return await response.json();
-  } catch {
-    return undefined;
   }
 }

@@ -1,43 +1,47 @@
-/** Measures the duration of commands, compared with the runtime alone: `deno run` of an empty file. */
+/** Measures the duration of commands, compared with `deno run` of an empty file. */
 
-import { BINARY } from "../../tests/e2e/support/cluster.ts";
+import { printed } from "../../tests/e2e/support/process.ts";
+import { isSingleBinary } from "../../tools/build.ts";
+import { libraryOf } from "../../tools/launcher.ts";
+import type { Goal } from "../comparison.ts";
 import type { Target } from "../target.ts";
-import { type Experiment, msOf } from "./experiment.ts";
+import { type Experiment, Results, turnsOf } from "./experiment.ts";
 
-const ROUNDS = 15;
+const RUNS_PER_ROUND = 5;
+const GOAL: Goal = { of: "keva", relation: "≤", bound: 1.3 };
 
 export const commands: Experiment = {
   name: "time of a command",
-  run: async (stage) => {
-    if (!stage.targets.includes("keva")) return [];
-    const directory = await Deno.makeTempDir({ prefix: "keva-bench-" });
-    try {
-      const { runtime, put, get } = await stage.with("keva", (target) => time(target, directory));
-      const to = (times: readonly number[]) => times.map((ms, round) => ms / (runtime[round] ?? 0));
-      const goal = { of: "keva", relation: "≤", bound: 1.25 } as const;
-      return [
-        { name: "runtime alone: ms", goal: null, values: { keva: runtime } },
-        { name: "keva put: ms", goal: null, values: { keva: put } },
-        { name: "keva get: ms", goal: null, values: { keva: get } },
-        { name: "keva put to runtime alone", goal, values: { keva: to(put) } },
-        { name: "keva get to runtime alone", goal, values: { keva: to(get) } },
-      ];
-    } finally {
-      await Deno.remove(directory, { recursive: true });
-    }
-  },
+  run: (stage) =>
+    stage.withAll(stage.targets.filter((name) => name !== "etcd"), async (targets) => {
+      // The first run only fills caches.
+      for (const target of targets) await time(target, new Results());
+      const results = new Results();
+      for (const target of turnsOf(targets, stage.rounds * RUNS_PER_ROUND)) {
+        await time(target, results);
+      }
+      return results.series;
+    }),
 };
 
-/** Runs the programs in turn, so that a change of the machine's speed affects all of them. */
-async function time({ ports: [port] }: Target, directory: string) {
-  const empty = `${directory}/empty.js`;
+async function time(target: Target, results: Results): Promise<void> {
+  const binary = Deno.realPathSync(target.binary!);
+  // A launcher brings its own Deno, which may have another version than that of the benchmark.
+  const deno = isSingleBinary(binary) ? Deno.execPath() : `${libraryOf(binary)}/deno`;
+  const msOf = async (program: string, args: string[]) => {
+    const env = { DENO_NO_UPDATE_CHECK: "1", DENO_DIR: `${target.directory}/cache` };
+    const startMs = performance.now();
+    await printed(program, { args, env });
+    return performance.now() - startMs;
+  };
+  const empty = `${target.directory}/empty.mjs`;
   await Deno.writeTextFile(empty, "");
-  const at = ["--endpoints", `127.0.0.1:${port}`];
-  const times = { runtime: [] as number[], put: [] as number[], get: [] as number[] };
-  for (let round = 0; round < ROUNDS; round++) {
-    times.runtime.push(await msOf([Deno.execPath(), "run", "--no-config", empty]));
-    times.put.push(await msOf([BINARY, "put", "greeting", "hello", ...at]));
-    times.get.push(await msOf([BINARY, "get", "greeting", ...at]));
+  const emptyMs = await msOf(deno, ["run", "--no-config", "--no-lock", empty]);
+  results.add(target, { name: "empty program: ms", value: emptyMs });
+  for (const args of [["put", "greeting", "hello"], ["get", "greeting"]]) {
+    const ms = await msOf(binary, [...args, "--endpoints", `127.0.0.1:${target.ports[0]}`]);
+    const name = `keva ${args[0]}`;
+    results.add(target, { name: `${name}: ms`, value: ms });
+    results.add(target, { name: `${name} to empty program`, value: ms / emptyMs, goal: GOAL });
   }
-  return times;
 }

@@ -3,21 +3,25 @@
  * named.
  */
 
-import { output } from "../../tests/e2e/support/process.ts";
 import type { Goal, Series } from "../comparison.ts";
-import { fill, measure } from "../measure.ts";
-import type { Command, Shape, Target, TargetName } from "../target.ts";
-import { usageOf } from "../usage.ts";
+import { inTurn } from "../measure.ts";
+import type { Shape, Target, TargetName } from "../target.ts";
 import { type Data, VALUE_BYTES, type Workload } from "../workload.ts";
 
 export interface Stage {
   readonly targets: readonly TargetName[];
-  /** Multiplies the sizes and durations of the experiments with much data or with floods. */
+  /** Multiplies the sizes and durations of the experiments. */
   readonly scale: number;
-  /** How often the experiments with much data or with restarts measure each figure. */
+  /** How often the experiments measure each figure. */
   readonly rounds: number;
   /** Starts a new cluster, and stops it after `run`. */
   with<T>(name: TargetName, run: (target: Target) => Promise<T>, shape?: Shape): Promise<T>;
+  /** Does the same with several clusters at once, so that they can be measured in turn. */
+  withAll<T>(
+    names: readonly TargetName[],
+    run: (targets: readonly Target[]) => Promise<T>,
+    shape?: Shape,
+  ): Promise<T>;
   say(progress: string): void;
 }
 
@@ -26,6 +30,9 @@ export type Experiment = {
   readonly name: string;
   readonly run: (stage: Stage) => Promise<Series[]>;
 };
+
+/** Within this time after its last request, a node has finished its work and collected garbage. */
+export const REST_MS = 30_000;
 
 export const USUAL: Data = { keys: 100_000, valueBytes: VALUE_BYTES };
 
@@ -56,46 +63,26 @@ export function seriesOf<T>(
   return { name, goal, values: Object.fromEntries(values) };
 }
 
-/** The memory of each node. */
-export function rssBytes({ nodes }: Target): number[] {
-  return nodes.map(({ pid }) => usageOf(pid).rssBytes);
-}
+/** Collects the figures of rounds as rows of the report. */
+export class Results {
+  readonly #rows = new Map<string, Series & { values: Record<string, number[]> }>();
 
-/** The 99th percentiles of several rounds. */
-export async function p99sOf(
-  target: Target,
-  workload: Workload,
-  rounds: number,
-): Promise<number[]> {
-  const job = { kind: "round", workload, warmupMs: 1_000, measureMs: 5_000 } as const;
-  const p99s: number[] = [];
-  for (let round = 0; round < rounds; round++) {
-    p99s.push((await target.load(job, () => {})).p99Ms);
+  add(
+    { name: target }: Target,
+    { name, value, goal = null }: { name: string; value: number; goal?: Goal | null },
+  ): void {
+    if (!this.#rows.has(name)) this.#rows.set(name, { name, goal, values: {} });
+    (this.#rows.get(name)!.values[target] ??= []).push(value);
   }
-  return p99s;
-}
 
-const ROUNDS_IN_TURN = 15;
-
-/** Operations per second. Targets are measured in turn, so that a slower machine affects all of them. */
-export async function inTurn(targets: readonly Target[], workload: Workload): Promise<number[][]> {
-  for (const target of targets) await fill(target, workload.data);
-  const rates = targets.map((): number[] => []);
-  for (let round = 0; round < ROUNDS_IN_TURN; round++) {
-    for (const [at, target] of targets.entries()) {
-      const sample = await measure(target, { workload, warmupMs: 400, measureMs: 2_400 });
-      rates[at]?.push(sample.perSecond);
-    }
+  get series(): Series[] {
+    return [...this.#rows.values()];
   }
-  return rates;
 }
 
-/** The duration of a command in milliseconds. */
-export async function msOf([program, ...args]: Command): Promise<number> {
-  const startMs = performance.now();
-  const { code, stderr } = await output(program, { args });
-  if (code !== 0) throw new Error(`${program} ended with ${code}: ${stderr}`);
-  return performance.now() - startMs;
+/** Yields each target once for each round. */
+export function* turnsOf<T>(targets: readonly T[], rounds: number): Generator<T> {
+  for (let round = 0; round < rounds; round++) yield* inTurn(targets, round);
 }
 
 export function pause(ms: number): Promise<void> {

@@ -1,76 +1,30 @@
-/** Measures the cost of a thousand idle connections. */
+/** Measures the CPU time of three nodes that get no requests. */
 
+import { atMost } from "../comparison.ts";
 import { fill } from "../measure.ts";
-import type { Target } from "../target.ts";
-import { openFilesOf } from "../usage.ts";
-import {
-  type Experiment,
-  onEach,
-  p99sOf,
-  pacedWrites,
-  pause,
-  rssBytes,
-  seriesOf,
-  USUAL,
-} from "./experiment.ts";
+import { cpuSecondsOf } from "../usage.ts";
+import { type Experiment, pause, REST_MS, Results, USUAL } from "./experiment.ts";
 
-/** Distributed over the nodes. */
-const CONNECTIONS = 1_000;
-const ROUNDS = 3;
-const WRITES = pacedWrites(500, 96);
-const REST_MS = 2_000;
+const ROUND_MS = 10_000;
 
-type Cost = {
-  readonly bytesEach: readonly number[];
-  /** The ratio of the latency of writes with the connections to that without. */
-  readonly p99Times: readonly number[];
-};
-
+/** Idle clusters hardly disturb each other, so all are measured at the same time. */
 export const idle: Experiment = {
-  name: "idle connections",
-  run: async (stage) => {
-    const costs = await onEach(stage, costOf);
-    const what = `${CONNECTIONS.toLocaleString("en")} idle connections`;
-    return [
-      seriesOf(`${what}: RSS bytes for each`, null, costs, ({ bytesEach }) => bytesEach),
-      seriesOf(`${what}: p99 of writes with to without`, null, costs, ({ p99Times }) => p99Times),
-    ];
-  },
+  name: "idle CPU",
+  run: (stage) =>
+    stage.withAll(stage.targets, async (targets) => {
+      const results = new Results();
+      for (const target of targets) await fill(target, { ...USUAL, keys: 1_000 });
+      await pause(REST_MS * stage.scale);
+      await Promise.all(targets.map(async (target) => {
+        const { nodes } = target;
+        const cpuMs = () => nodes.reduce((sum, { pid }) => sum + 1000 * cpuSecondsOf(pid), 0);
+        for (let round = 0; round < stage.rounds; round++) {
+          const [beforeMs, startMs] = [cpuMs(), performance.now()];
+          await pause(ROUND_MS * stage.scale);
+          const value = (cpuMs() - beforeMs) / nodes.length / (performance.now() - startMs) * 1000;
+          results.add(target, { name: "idle node: CPU ms per s", value, goal: atMost(1) });
+        }
+      }));
+      return results.series;
+    }),
 };
-
-async function costOf(target: Target): Promise<Cost> {
-  await fill(target, USUAL);
-  const without = await p99sOf(target, WRITES, ROUNDS);
-  const before = rssBytes(target);
-  const connections = await connect(target);
-  try {
-    await pause(REST_MS);
-    const after = rssBytes(target);
-    const withThem = await p99sOf(target, WRITES, ROUNDS);
-    for (const { name, pid } of target.nodes) {
-      if (openFilesOf(pid) < CONNECTIONS / target.nodes.length) {
-        throw new Error(`${name} has closed idle connections`);
-      }
-    }
-    return {
-      bytesEach: after.map((bytes, node) =>
-        (bytes - (before[node] as number)) * after.length / CONNECTIONS
-      ),
-      p99Times: withThem.map((p99Ms, round) => p99Ms / (without[round] as number)),
-    };
-  } finally {
-    for (const connection of connections) connection.close();
-  }
-}
-
-/** Connects to the nodes in turn. Each connection sends only the first bytes of a client. */
-async function connect({ ports, greeting }: Target): Promise<Deno.TcpConn[]> {
-  const connections: Deno.TcpConn[] = [];
-  for (let i = 0; i < CONNECTIONS; i++) {
-    const port = ports[i % ports.length] as number;
-    const connection = await Deno.connect({ hostname: "127.0.0.1", port });
-    connections.push(connection);
-    await connection.write(greeting);
-  }
-  return connections;
-}

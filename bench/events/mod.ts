@@ -1,75 +1,40 @@
 /** All experiments. */
 
-import { access } from "./access.ts";
-import { alone, aloneMemory } from "./alone.ts";
-import { backups, largeBackups } from "./backups.ts";
-import { closed } from "./closed.ts";
 import { commands } from "./commands.ts";
-import { deleted } from "./deleted.ts";
-import { diskBytes, durability } from "./disk.ts";
+import { durability } from "./disk.ts";
 import type { Experiment } from "./experiment.ts";
-import { extremes } from "./extremes.ts";
-import { failover } from "./failover.ts";
+import { FAILOVERS } from "./failover.ts";
 import { besideFlood } from "./flood.ts";
 import { floodMemory } from "./flood_memory.ts";
-import { million, tenMillion } from "./growth.ts";
 import { idle } from "./idle.ts";
-import { keys, trust } from "./keys.ts";
-import { long } from "./long.ts";
-import { many } from "./many.ts";
-import { joins, replacement } from "./members.ts";
-import { once } from "./once.ts";
+import { MEMORIES } from "./memory.ts";
 import { OVERWRITES } from "./overwrites.ts";
-import { oldRevisions } from "./past.ts";
-import { denoKv, http2 } from "./protocols.ts";
-import { restart } from "./restart.ts";
-import { slowDisk } from "./slow_disk.ts";
-import { snapshots } from "./snapshots.ts";
-import { continuousBackup, longHistory } from "./undo.ts";
-import { watching } from "./watching.ts";
-
-/** Those of docs/performance.md. The longest come last. */
-export const PAGE_EXPERIMENTS: readonly Experiment[] = [
-  restart,
-  failover,
-  aloneMemory,
-  snapshots,
-  ...OVERWRITES,
-];
+import { RESTARTS } from "./restart.ts";
 
 export const EXPERIMENTS: readonly Experiment[] = [
-  restart,
-  million,
-  tenMillion,
-  ...OVERWRITES,
-  slowDisk,
-  failover,
-  snapshots,
-  backups,
-  largeBackups,
-  continuousBackup,
-  longHistory,
-  oldRevisions,
-  replacement,
-  joins,
-  http2,
-  denoKv,
-  diskBytes,
-  durability,
-  idle,
-  keys,
-  trust,
-  access,
-  watching,
-  many,
-  once,
-  alone,
-  aloneMemory,
-  closed,
-  deleted,
-  long,
-  extremes,
   commands,
+  idle,
+  ...FAILOVERS,
+  ...RESTARTS,
+  ...MEMORIES,
+  ...OVERWRITES,
+  durability,
   besideFlood,
   floodMemory,
 ];
+
+/** Their figures are published. Together with the rows, they have to fit into half an hour. */
+export const PAGE_EXPERIMENTS: readonly Experiment[] = [
+  "time of a command",
+  "idle CPU",
+  "leader killed",
+  "leader frozen",
+  "restart with no keys",
+  "restart with 100,000 keys",
+  "restart with a million keys, one node",
+  "restart with 1 GiB, one node",
+  "memory with no keys",
+  "memory with 100,000 keys",
+  "memory and reads with 1 GiB, one node",
+  "overwrites in 100 MiB, three nodes",
+].map((wanted) => EXPERIMENTS.find(({ name }) => name === wanted)!);

@@ -1,14 +1,13 @@
 /** Measures data like that of Kubernetes: values of 4 KiB, which are overwritten at random. */
 
-import type { Goal, Series } from "../comparison.ts";
+import { atMost, type Goal, type Series } from "../comparison.ts";
 import { evict, spaceBytesOf, writtenBytesOf } from "../files.ts";
 import { untilIdle } from "../measure.ts";
 import type { Load, Shape, Target, TargetName } from "../target.ts";
 import { peakBytesOf, resetPeak } from "../usage.ts";
 import { type Experiment, onEach, pause, seriesOf, type Stage } from "./experiment.ts";
-import { CONNECTED_MS } from "./members.ts";
 import { withPeaks } from "./peaks.ts";
-import { restarts } from "./restart.ts";
+import { restartMs } from "./restart.ts";
 import { type Amount, ITEM_BYTES, Writer } from "./writer.ts";
 
 const MIB = 1024 ** 2;
@@ -19,6 +18,11 @@ const MIB = 1024 ** 2;
 const CYCLE = 1.25;
 /** So many writes precede each restart, so that it has to apply a log of varying length. */
 const WRITES_BEFORE_RESTART = 25_000;
+/**
+ * etcd refuses changes until its members have been connected for five seconds. Keva refuses to
+ * replace a new member before that has announced its version.
+ */
+const CONNECTED_MS = 6_000;
 const HISTORY_BYTES = "keva_history_bytes";
 
 type Size = Amount & {
@@ -65,28 +69,26 @@ type Figures = Readonly<Partial<Record<keyof ReturnType<typeof goalsOf>, number>
 
 function goalsOf({ mib, memoryMib }: Size) {
   const own = (bound: number): Goal => ({ of: "keva", relation: "≤", bound });
-  const toEtcd = (bound: number): Goal => ({ of: "ratio", relation: "≤", bound });
-  const memory = memoryMib === undefined ? toEtcd(0.5) : own(memoryMib);
+  const memory = memoryMib === undefined ? null : own(memoryMib);
   return {
     "fill, s": null,
     "full speed, writes/s": null,
     "full speed, longest pause ms": null,
     "fixed rate, planned writes/s": null,
     "fixed rate, writes/s": null,
-    "fixed rate, p99 ms": toEtcd(0.5),
+    "fixed rate, p99 ms": atMost(1),
     "failed writes": null,
     "peak RSS MiB": null,
     "peak RSS MiB without file pages": memory,
     "sending a snapshot, peak MiB": memory,
     "receiving a snapshot, peak MiB": memory,
     "from the first write to the last read, peak MiB": memory,
-    "bytes on disk for each byte": toEtcd(1),
+    "bytes on disk for each byte": atMost(1),
     "disk MiB": null,
     "disk MiB, values": own(2 * mib),
     "disk MiB, history": null,
     "disk MiB, log and checkpoints": null,
-    "restart, s": toEtcd(mib < 1024 ? 1 : 0.25),
-    "restart without data, s": null,
+    "restart, s": null,
     "reads/s": null,
     "reads, p99 ms": null,
     "cold page cache, reads/s": null,
@@ -107,8 +109,8 @@ function rowsOf(size: Size, seen: Partial<Record<TargetName, readonly Figures[]>
 /** Restarts come late, because they would keep etcd from compacting, and hide growing memory. */
 async function measure(target: Target, size: Size, stage: Stage): Promise<Figures[]> {
   const writer = new Writer(target, size, stage);
-  const restartSeconds = async () => (await restarts(target, stage, 1))[0]! / 1000;
-  const all: Figures[] = [{ "restart without data, s": await restartSeconds() }];
+  const restartSeconds = async () => await restartMs(target, stage) / 1000;
+  const all: Figures[] = [];
   const repeat = async (round: () => Promise<Figures>) => {
     for (let left = stage.rounds; left > 0; left--) all.push(await round());
   };
@@ -190,7 +192,7 @@ async function transfer(target: Target): Promise<Figures> {
   const leader = await target.leader();
   const { name } = target.nodes.find(({ name }) => name !== leader)!;
   await target.kill(name);
-  const { start } = await target.members!.replace(name, leader);
+  const start = await target.replace(name, leader);
   const [, peaks] = await withPeaks(target, start);
   return {
     "sending a snapshot, peak MiB": peaks.get(leader)!,

@@ -1,50 +1,32 @@
 /** Measures how long a cluster needs to restart after all nodes were killed. */
 
-import type { Goal } from "../comparison.ts";
 import { fill } from "../measure.ts";
 import type { Target } from "../target.ts";
 import { type Data, VALUE_BYTES } from "../workload.ts";
-import { type Experiment, onEach, rssBytes, seriesOf, type Stage, USUAL } from "./experiment.ts";
+import { type Experiment, Results, type Stage, turnsOf } from "./experiment.ts";
+import { scaled, SIZES } from "./sizes.ts";
 
 const FEW: Data = { keys: 1_000, valueBytes: VALUE_BYTES };
-const NO_LONGER: Goal = { of: "ratio", relation: "≤", bound: 1 };
 
-/** Also measures an empty cluster, to show how much time and memory the data needs. */
-export const restart: Experiment = {
-  name: "restart with 100,000 keys",
+/** Each round has a new cluster, because a second restart may find a shorter log than the first. */
+export const RESTARTS: readonly Experiment[] = SIZES.map((size) => ({
+  name: `restart with ${size.name}`,
   run: async (stage) => {
-    const seen = await onEach(stage, async (target) => {
-      const rssMib = rssBytes(target).map((bytes) => bytes / 1024 ** 2);
-      const emptyMs = await restarts(target, stage);
-      await fill(target, USUAL);
-      return { rssMib, emptyMs, fullMs: await restarts(target, stage) };
-    });
-    const event = "kill -9 of all, to first write";
-    return [
-      seriesOf("memory per node, no keys: RSS MiB", null, seen, ({ rssMib }) => rssMib),
-      seriesOf(`${event}, no keys: ms`, null, seen, ({ emptyMs }) => emptyMs),
-      seriesOf(`${event}, 100,000 keys: ms`, NO_LONGER, seen, ({ fullMs }) => fullMs),
-    ];
+    const results = new Results();
+    const name = `kill -9 of all, to first write, ${size.name}: ms`;
+    for (const next of turnsOf(stage.targets, stage.rounds)) {
+      await stage.with(next, async (target) => {
+        await fill(target, scaled(size, stage));
+        results.add(target, { name, value: await restartMs(target, stage), goal: size.restart });
+      }, size.shape);
+    }
+    return results.series;
   },
-};
+}));
 
-export async function restarts(
-  target: Target,
-  stage: Stage,
-  trials = stage.rounds,
-): Promise<number[]> {
-  const times: number[] = [];
-  for (let trial = 0; trial < trials; trial++) {
-    await Promise.all(target.nodes.map(({ name }) => target.kill(name)));
-    const ms = await firstWriteMs(target);
-    stage.say(`${target.name}: first write ${Math.round(ms)} ms after the start`);
-    times.push(ms);
-  }
-  return times;
-}
-
-/** The time from the start of the processes to the first acknowledged write. */
-async function firstWriteMs(target: Target): Promise<number> {
+/** Kills all nodes, and returns the time from their start to the first acknowledged write. */
+export async function restartMs(target: Target, stage: Stage): Promise<number> {
+  await Promise.all(target.nodes.map(({ name }) => target.kill(name)));
   let startedAt = 0;
   let elapsedMs = NaN;
   const started = Promise.withResolvers<void>();
@@ -57,5 +39,6 @@ async function firstWriteMs(target: Target): Promise<number> {
     started.resolve(target.start());
   });
   await Promise.all([probed, started.promise]);
+  stage.say(`${target.name}: first write ${Math.round(elapsedMs)} ms after the start`);
   return elapsedMs;
 }

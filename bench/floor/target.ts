@@ -24,11 +24,10 @@ export const floorKind: TargetKind = {
 class FloorTarget implements Target {
   readonly name = "floor";
   readonly directory: string;
-  readonly greeting = new Uint8Array();
   readonly ports = freePorts(NAMES.length);
   readonly metrics = unsupported;
   readonly kill = unsupported;
-  readonly backupCommands = unsupported;
+  readonly replace = unsupported;
   readonly #generator = new LoadProcess(LOAD);
   readonly #processes = new Map<string, RunningProcess>();
 

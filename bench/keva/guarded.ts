@@ -1,14 +1,15 @@
 /** Settings, policy and token for a cluster with access control. */
 
 import type { Cluster } from "../../tests/e2e/support/cluster.ts";
+import { KEYED } from "../../tests/e2e/support/keys.ts";
 import { newCertificates, writePair } from "../../tests/e2e/support/tls.ts";
-
-/** For `ClusterOptions.settings`. */
-export const GUARDED = '[access]\nclients = "authenticated"\npolicy = "policy.csv"\n';
 
 /** For `ClusterOptions.settings`: TLS and tokens, whose rules are in the cluster. */
 export const SECURED = '[tls]\ncertificate = "server.pem"\nprivate_key = "server.key"\n' +
   '[access]\nclients = "authenticated"\n';
+
+/** Adds a policy in a file, and keys for the links between nodes. */
+export const GUARDED = `${SECURED}policy = "policy.csv"\n${KEYED}`;
 
 const ROLE = "bench";
 
@@ -36,7 +37,7 @@ export async function tokenFor(cluster: Cluster): Promise<string> {
   const { code, stdout, stderr } = await cluster.keva([
     ...["token", "create", "bench", "--role", ROLE],
     ...["--token-file", `${first?.data}/operator.token`],
-    ...["--endpoints", `127.0.0.1:${first?.userPort}`],
+    ...["--endpoints", `https://${first?.endpoint}`, "--cacert", "ca.pem"],
   ]);
   if (code !== 0) throw new Error(`no token: ${stderr}`);
   const token = new TextDecoder().decode(stdout).trim();

@@ -3,6 +3,8 @@
  * requests, and only the necessary parts of responses are parsed, in the receive buffer.
  */
 
+import type { Socket } from "../load/socket.ts";
+
 const COLON = 0x3a;
 const CR = 0x0d;
 const SPACE = 0x20;
@@ -22,17 +24,11 @@ export class HttpClient {
   linearizable = false;
   readonly body: { bytes: Uint8Array<ArrayBuffer>; start: number; end: number };
 
-  readonly #tcp: Deno.TcpConn;
+  readonly #tcp: Socket;
 
-  private constructor(tcp: Deno.TcpConn, bodyBytesMax: number) {
+  constructor(tcp: Socket, bodyBytesMax: number) {
     this.#tcp = tcp;
     this.body = { bytes: new Uint8Array(HEAD_BYTES + bodyBytesMax), start: 0, end: 0 };
-  }
-
-  static async connect(port: number, bodyBytesMax: number): Promise<HttpClient> {
-    const tcp = await Deno.connect({ hostname: "127.0.0.1", port });
-    tcp.setNoDelay(true);
-    return new HttpClient(tcp, bodyBytesMax);
   }
 
   /** Sends a request, and waits for the complete response. */

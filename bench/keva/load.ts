@@ -6,6 +6,7 @@
  * value of the key.
  */
 
+import { connectTo } from "../load/connection.ts";
 import { serveJobs } from "../load/process.ts";
 import { type Protocol, randomValue, type Session, valueFault } from "../load/session.ts";
 import { KEY_BYTES, type Operation } from "../workload.ts";
@@ -16,12 +17,9 @@ const GET = "GET /v1/storage/key/";
 
 type Showing = {
   readonly token: string | undefined;
-  /** Whether each write has a new idempotency key. */
-  readonly once: boolean;
+  readonly ca: string | undefined;
 };
 type Asking = Showing & { readonly valueBytes: number };
-
-const ID_DIGITS = 16;
 
 /** A prepared request, in which each use sets another key. */
 class RequestBytes {
@@ -29,23 +27,17 @@ class RequestBytes {
   readonly #keyAt: number;
   /** The position of the value, which begins with the key. Null for reads. */
   readonly #valueAt: number | null;
-  /** The position of the counter in the idempotency key. Null if there is none. */
-  readonly #countAt: number | null;
-  #count = 0;
 
-  constructor(operation: Operation, { valueBytes, token, once }: Asking) {
+  constructor(operation: Operation, { valueBytes, token }: Asking) {
     const write = operation === "write";
     const start = write ? PUT : GET;
     const length = write ? `Content-Length: ${valueBytes}\r\n` : "";
     const proof = token === undefined ? "" : `Authorization: Bearer ${token}\r\n`;
-    const name = "Idempotency-Key: ";
-    const id = write && once ? `${name}${randomDigits()}${"0".repeat(ID_DIGITS)}\r\n` : "";
     const target = `${start}${" ".repeat(KEY_BYTES)}`;
-    const head = `${target} HTTP/1.1\r\nHost: localhost\r\n${proof}${id}${length}\r\n`;
+    const head = `${target} HTTP/1.1\r\nHost: localhost\r\n${proof}${length}\r\n`;
     this.bytes = new Uint8Array(head.length + (write ? valueBytes : 0));
     new TextEncoder().encodeInto(head, this.bytes);
     this.#keyAt = start.length;
-    this.#countAt = id === "" ? null : head.indexOf(name) + name.length + ID_DIGITS;
     this.#valueAt = write ? head.length : null;
     if (write) this.bytes.set(randomValue(valueBytes), head.length);
   }
@@ -53,25 +45,19 @@ class RequestBytes {
   set key(key: Uint8Array) {
     this.bytes.set(key, this.#keyAt);
     if (this.#valueAt !== null) this.bytes.set(key, this.#valueAt);
-    if (this.#countAt === null) return;
-    const digits = String(++this.#count).padStart(ID_DIGITS, "0");
-    new TextEncoder().encodeInto(digits, this.bytes.subarray(this.#countAt));
   }
-}
-
-function randomDigits(): string {
-  return crypto.getRandomValues(new Uint8Array(ID_DIGITS / 2)).toHex();
 }
 
 class HttpSession implements Session {
   revision = 0;
-  readonly #port: number;
+  readonly #connect: () => Promise<HttpClient>;
   readonly #valueBytes: number;
   readonly #requests: Readonly<Record<Operation, RequestBytes>>;
   #connection: HttpClient | null = null;
 
   constructor(port: number, asking: Asking) {
-    this.#port = port;
+    const tls = { ca: asking.ca, alpn: "http/1.1" } as const;
+    this.#connect = async () => new HttpClient(await connectTo(port, tls), asking.valueBytes);
     this.#valueBytes = asking.valueBytes;
     this.#requests = {
       read: new RequestBytes("read", asking),
@@ -83,7 +69,7 @@ class HttpSession implements Session {
     const request = this.#requests[operation];
     request.key = key;
     try {
-      const answer = this.#connection ??= await HttpClient.connect(this.#port, this.#valueBytes);
+      const answer = this.#connection ??= await this.#connect();
       await answer.exchange(request.bytes);
       if (answer.status !== 200) return `status ${answer.status}`;
       this.revision = answer.revision;
@@ -123,8 +109,4 @@ class HttpProtocol implements Protocol {
   }
 }
 
-if (import.meta.main) {
-  await serveJobs(({ token, job }) => {
-    return new HttpProtocol({ token, once: job.kind === "round" && job.workload.once === true });
-  });
-}
+if (import.meta.main) await serveJobs(({ token, ca }) => new HttpProtocol({ token, ca }));

@@ -7,10 +7,16 @@ import type { Socket } from "./socket.ts";
 /** Large enough to receive many answers in one read. */
 const INPUT_BYTES = 1024 * 1024;
 
-export async function connectTo(port: number): Promise<Deno.TcpConn> {
-  const tcp = await Deno.connect({ hostname: "127.0.0.1", port });
+/** Uses TLS if it gets the certificate of an authority. */
+export async function connectTo(
+  port: number,
+  { ca, alpn }: { ca: string | undefined; alpn: "h2" | "http/1.1" },
+): Promise<Socket> {
+  const hostname = "127.0.0.1";
+  const tcp = await Deno.connect({ hostname, port });
   tcp.setNoDelay(true);
-  return tcp;
+  if (ca === undefined) return tcp;
+  return await Deno.startTls(tcp, { hostname, caCerts: [ca], alpnProtocols: [alpn] });
 }
 
 export abstract class Connection {
@@ -62,7 +68,11 @@ export abstract class Connection {
 }
 
 export type Connect<C> = () => Promise<C>;
-export type Place = { readonly port: number; readonly valueBytes: number };
+export type Place = {
+  readonly port: number;
+  readonly valueBytes: number;
+  readonly token?: string | undefined;
+};
 
 /** A connection to each node, which is reopened when it has ended. */
 export class SharedProtocol<C extends Connection> implements Protocol {

@@ -12,6 +12,8 @@ export type Job = {
   readonly ports: readonly number[];
   /** The token of the clients, if the nodes require one. */
   readonly token?: string | undefined;
+  /** The certificate of the authority, if the nodes use TLS. */
+  readonly ca?: string | undefined;
 };
 
 /** Enough to send a request within milliseconds after a node has started. */

@@ -46,9 +46,9 @@ Deno.test("--quick selects the rows with a goal, and leftOut() returns the other
 });
 
 Deno.test("--only selects rows by name, also those that --quick leaves out", () => {
-  const plan = optionsOf(["--quick", "--only", "OF (1|16) kib"])?.plan as Plan;
-  assert.equal(plan.rows.length, 4);
-  assert.deepEqual(dataOf(plan).map(({ valueBytes }) => valueBytes), [1024, 16_384]);
+  const plan = optionsOf(["--quick", "--only", "OF 16 kib"])?.plan as Plan;
+  assert.equal(plan.rows.length, 2);
+  assert.deepEqual(dataOf(plan).map(({ valueBytes }) => valueBytes), [16_384]);
 });
 
 Deno.test("--grpc selects other rows, each with a goal, and no experiments", () => {
@@ -80,13 +80,15 @@ Deno.test("experiments run only if they are named", () => {
 Deno.test("--page selects the rows and experiments of the page, and --only some of them", () => {
   const all = optionsOf(["--page"])!;
   assert.ok(namesOf(all.plan).includes("reads, 64 clients"));
-  assert.ok(!namesOf(all.plan).includes("reads, 256 clients"));
+  assert.ok(!namesOf(all.plan).includes("reads of 16 KiB, 64 clients"));
+  for (const name of namesOf(planOf({ quick: true }))) assert.ok(namesOf(all.plan).includes(name));
+  assert.ok(!all.addsToJson, "a whole run keeps no earlier figure");
   assert.ok(!all.experiments.some(({ name }) => name === "durability"));
   assert.match(all.json!, /bench\/report\.json$/);
-  const { plan, experiments, command } = optionsOf(["--page", "--only", "8 GiB|durability"])!;
+  const { plan, experiments, command } = optionsOf(["--page", "--only", "frozen|durability"])!;
   assert.deepEqual(plan.rows, []);
-  assert.deepEqual(experiments.map(({ name }) => name), ["overwrites in 8 GiB, one node"]);
-  assert.equal(command, "deno task bench --page --only '8 GiB|durability'");
+  assert.deepEqual(experiments.map(({ name }) => name), ["leader frozen"]);
+  assert.equal(command, "deno task bench --page --only 'frozen|durability'");
 });
 
 Deno.test("experiments leave out the targets that have only rows", () => {
@@ -118,7 +120,7 @@ Deno.test("the rounds of a row become series, one value for each round and targe
     sample({ target, perSecond, workload: row.workload, cpuSecondsPer1000: 0.5 });
   const other = sample({ workload: workload({ clients: 1 }) });
   const samples = [round("keva", 3), round("etcd", 1), other, round("keva", 4), round("etcd", 2)];
-  const [rate, , cpu] = seriesOf(row, samples);
+  const [rate, cpu] = seriesOf(row, samples);
   assert.deepEqual(rate?.values, { keva: [3, 4], etcd: [1, 2] });
   assert.deepEqual(cpu?.values, { keva: [500, 500], etcd: [500, 500] });
   assert.match(cpu?.name as string, /CPU µs each$/);

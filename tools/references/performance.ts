@@ -1,6 +1,6 @@
-/** The figures in docs/performance.md, in its chart and in the README, from a report of the bench. */
+/** Puts a report of the bench into docs/performance.md, its chart, the README and bench/RESULTS.md. */
 
-import type { Comparison } from "../../bench/comparison.ts";
+import { type Comparison, medianAndSpread, verdictText } from "../../bench/comparison.ts";
 import { number } from "../../bench/figures.ts";
 import type { Report } from "../../bench/report.ts";
 import { type Bar, chart } from "./chart.ts";
@@ -17,20 +17,42 @@ type Line = {
 
 const RESTART = "kill -9 of all, to first write";
 
+const FROZEN = "longest gap of writes, leader frozen: ms";
+
+function rate(workload: string): Line {
+  return {
+    label: workload.replace(/writes|reads/, "$&/s"),
+    row: `${workload}: per s`,
+    better: "more",
+  };
+}
+
+/** A line is left out if the report lacks its row. */
 const SMALL: readonly Line[] = [
-  { label: "writes/s, 1 client", row: "writes, 1 client: per s", better: "more" },
-  { label: "writes/s, 64 clients", row: "writes, 64 clients: per s", better: "more" },
-  { label: "reads/s, 1 client", row: "reads, 1 client: per s", better: "more" },
-  { label: "reads/s, 64 clients", row: "reads, 64 clients: per s", better: "more" },
+  rate("writes, 1 client"),
+  rate("writes, 64 clients"),
+  rate("reads, 1 client"),
+  rate("reads, 64 clients"),
+  rate("secure, writes, 64 clients"),
+  rate("secure, reads, 64 clients"),
+  { label: "secure, CPU per write, µs", row: "secure, writes, 64 clients: CPU µs each" },
+  { label: "secure, CPU per read, µs", row: "secure, reads, 64 clients: CPU µs each" },
+  rate("2 ms apart, writes, 1 client"),
+  rate("30 ms apart, writes, 1 client"),
   { label: "p99 of writes at 1,000/s, ms", row: "writes at 1,000/s: p99 ms" },
   {
     label: "pause after the leader is killed, ms",
     row: "longest gap of writes, leader killed -9: ms",
   },
+  { label: "pause after it freezes, ms", row: FROZEN },
   { label: "restart without keys, ms", row: `${RESTART}, no keys: ms` },
   { label: "restart with 100,000 keys, ms", row: `${RESTART}, 100,000 keys: ms` },
   { label: "memory without keys, MiB", row: "memory per node, no keys: RSS MiB" },
   { label: "memory with 100,000 keys, MiB", row: "memory per node, 100,000 keys: RSS MiB" },
+  { label: "anonymous memory after writes, MiB", row: "100,000 keys, after writes: anonymous MiB" },
+  { label: "anonymous memory at rest, MiB", row: "100,000 keys, at rest: anonymous MiB" },
+  { label: "idle CPU, ms/s", row: "idle node: CPU ms per s" },
+  // Only the report of 4db1fd6 has the next two rows; delete them with it (#74).
   {
     label: "memory, 100,000 keys, single node, MiB",
     row: "one node, right after 100,000 writes: RSS MiB",
@@ -39,6 +61,16 @@ const SMALL: readonly Line[] = [
     label: "p99 slowdown with snapshots every 2 s",
     row: "writes at 1,000/s: p99 with to without snapshots",
   },
+];
+
+const ALONE: readonly Line[] = [
+  { label: "restart with a million keys, ms", row: `${RESTART}, a million keys, one node: ms` },
+  { label: "restart with 1 GiB, ms", row: `${RESTART}, 1 GiB, one node: ms` },
+  ...["after writes", "at rest"].flatMap((when) => [
+    { label: `1 GiB: memory ${when}, MiB`, row: `1 GiB, one node, ${when}: RSS MiB` },
+    { label: `1 GiB: anonymous ${when}, MiB`, row: `1 GiB, one node, ${when}: anonymous MiB` },
+  ]),
+  { label: "1 GiB: reads/s", row: "1 GiB, one node, reads, 64 clients: per s", better: "more" },
 ];
 
 const LARGE: readonly Line[] = [
@@ -70,19 +102,27 @@ const LARGE: readonly Line[] = [
 /** The unit of a row in the report. The README shows milliseconds as seconds. */
 type Unit = "" | "ms" | "s" | "MiB";
 
+/** Only the report of 4db1fd6 publishes this experiment; delete its headlines with it (#74). */
 const GIB = "overwrites in 1 GiB, three nodes";
 
 /** The rows of the README's table, by their labels there. */
 const HEADLINES: Readonly<Record<string, readonly [row: string, unit: Unit]>> = {
   "durable writes/s, 64 clients": ["writes, 64 clients: per s", ""],
   "linearizable reads/s, 64 clients": ["reads, 64 clients: per s", ""],
+  "writes/s with TLS and tokens, 64 clients": ["secure, writes, 64 clients: per s", ""],
+  "reads/s with TLS and tokens, 64 clients": ["secure, reads, 64 clients: per s", ""],
+  "writes/s with TLS and tokens, 1 client": ["secure, writes, 1 client: per s", ""],
   "pause after the leader's process is killed": [
     "longest gap of writes, leader killed -9: ms",
     "ms",
   ],
+  "pause after the leader's machine is lost": [FROZEN, "ms"],
   "restart of all nodes with 100,000 keys": [`${RESTART}, 100,000 keys: ms`, "ms"],
   "restart of all nodes with 1 GiB": [`${GIB}: restart, s`, "s"],
+  "restart of a single node with 1 GiB": [`${RESTART}, 1 GiB, one node: ms`, "ms"],
   "memory of an empty node": ["memory per node, no keys: RSS MiB", "MiB"],
+  "anonymous memory at rest, 100,000 keys": ["100,000 keys, at rest: anonymous MiB", "MiB"],
+  "the same on a single node with 1 GiB": ["1 GiB, one node, at rest: anonymous MiB", "MiB"],
   "peak memory of a node with 1 GiB": [`${GIB}: peak RSS MiB without file pages`, "MiB"],
 };
 
@@ -99,19 +139,18 @@ export function performancePages(report: Report, pages: Pages): Pages & { chart:
   const sizes = (nodes: string) => sizesOf(report, nodes);
   const parts = {
     run: runOf(report),
-    small: tableOf(report, SMALL, [{ title: "", prefix: "" }]),
+    small: tableOf(report, SMALL),
     cluster: tableOf(report, LARGE, sizes("three nodes")),
-    alone: tableOf(report, LARGE, sizes("one node")),
+    // Only the report of 4db1fd6 has overwrites on one node; delete that case with it (#74).
+    alone: sizes("one node").length > 0
+      ? tableOf(report, LARGE, sizes("one node"))
+      : tableOf(report, ALONE),
   };
-  let { page, readme } = pages;
-  for (const [name, text] of Object.entries(parts)) {
-    const begin = `<!-- deno task docs: ${name} -->`;
-    page = replaced(page, new RegExp(`${begin}[^]*?(?=<!-- end -->)`), `${begin}\n\n${text}\n\n`);
-  }
-  for (const [label, [name, unit]] of Object.entries(HEADLINES)) {
-    const cells = ["keva", "etcd"].map((target) => headline(rowOf(report, name), target, unit));
-    readme = replaced(readme, new RegExp(`^\\| ${label} .*`, "m"), `|${label}|${cells.join("|")}|`);
-  }
+  const readme = replaced(
+    pages.readme,
+    /^\| +\| Keva +\| etcd \d.*(\n\|.*)+/m,
+    headlinesOf(report),
+  );
   const charted = LARGE.filter(({ inChart }) => inChart);
   const groups = [
     { title: "Small values, three nodes", bars: barsOf(report, SMALL, "") },
@@ -120,8 +159,40 @@ export function performancePages(report: Report, pages: Pages): Pages & { chart:
         { title: `${title} in values of 4 KiB, ${nodes}`, bars: barsOf(report, charted, prefix) }
       ))
     ),
-  ];
-  return { readme, page, chart: chart(groups) };
+    { title: "Much data, one node", bars: barsOf(report, ALONE, "") },
+  ].filter(({ bars }) => bars.length > 0);
+  return { readme, page: withParts(pages.page, parts), chart: chart(groups) };
+}
+
+/** Replaces the figures of bench/RESULTS.md with all rows of the report. */
+export function resultsPage(report: Report, page: string): string {
+  const rows = report.rows.map((row) => [
+    row.name,
+    figure(row, "keva"),
+    figure(row, "etcd"),
+    medianAndSpread(row.ratios["etcd"]),
+    row.goals.map(verdictText).join(", "),
+  ]);
+  const begin = "<!-- deno task bench --page -->";
+  const all = table(["", "Keva", "etcd", "to etcd", "goal"], rows);
+  return replaced(page, new RegExp(`${begin}[^]*`), `${begin}\n\n${runOf(report)}\n\n${all}\n`);
+}
+
+function withParts(page: string, parts: Readonly<Record<string, string>>): string {
+  for (const [name, text] of Object.entries(parts)) {
+    const begin = `<!-- deno task docs: ${name} -->`;
+    page = replaced(page, new RegExp(`${begin}[^]*?(?=<!-- end -->)`), `${begin}\n\n${text}\n\n`);
+  }
+  return page;
+}
+
+function headlinesOf(report: Report): string {
+  const version = report.targets.find(({ name }) => name === "etcd")!.version;
+  const rows = Object.entries(HEADLINES).flatMap(([label, [name, unit]]) => {
+    const row = rowOf(report, name);
+    return row ? [[label, headline(row, "keva", unit), headline(row, "etcd", unit)]] : [];
+  });
+  return table(["", "Keva", `etcd ${version.split(".", 2).join(".")}`], rows);
 }
 
 function replaced(text: string, place: RegExp, part: string): string {
@@ -158,7 +229,11 @@ function runOf({ commit, commands, targets, machine, notes }: Report): string {
   ].map((line) => `- ${line}`).join("\n");
 }
 
-function tableOf(report: Report, lines: readonly Line[], sizes: readonly Size[]): string {
+function tableOf(
+  report: Report,
+  lines: readonly Line[],
+  sizes: readonly Size[] = [{ title: "", prefix: "" }],
+): string {
   const head = sizes.flatMap(({ title }) => [title ? `${title}: Keva` : "Keva", "etcd"]);
   const rows = lines.map((line) => [
     line.label,
@@ -206,5 +281,5 @@ function headline(row: Comparison | undefined, target: string, unit: Unit): stri
   if (Number.isNaN(value)) return NONE;
   const seconds = unit === "ms" ? value / 1000 : value;
   if (unit === "ms" || unit === "s") return `${Number(seconds.toPrecision(2))} s`;
-  return `${Math.round(Number(value.toPrecision(3))).toLocaleString("en")} ${unit}`;
+  return `${Math.round(Number(value.toPrecision(3))).toLocaleString("en")} ${unit}`.trim();
 }
