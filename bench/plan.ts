@@ -1,5 +1,6 @@
 /** The rows of a run, their order and duration. */
 
+import type { Round } from "./measure.ts";
 import { allRows, hasGoal, KEYS, type Row } from "./rows.ts";
 import { type Data, type Workload, workloadName } from "./workload.ts";
 
@@ -29,6 +30,8 @@ export type PlanOptions = {
 const THOROUGH = { rounds: 5, warmupMs: 400, measureMs: 1_200 };
 /** Shows only large differences. */
 const QUICK = { rounds: 3, warmupMs: 300, measureMs: 900 };
+/** The warm-up grows by this for each client with TLS, so that no handshake is measured. */
+const HANDSHAKE_MS = 6;
 const UNPUBLISHED = /90\/10|16 KiB/;
 
 export function planOf(options: PlanOptions): Plan {
@@ -69,7 +72,16 @@ export function dataOf({ rows }: Plan): Data[] {
   return [...new Map(rows.map(({ workload: { data } }) => [data.valueBytes, data])).values()];
 }
 
+export function timed(workload: Workload, { warmupMs, measureMs }: Plan): Round {
+  const { setup, clients } = workload;
+  if (setup === "secure") warmupMs += clients * HANDSHAKE_MS;
+  // Otherwise a round has so few writes that one more would change the rate by 5 %.
+  if (setup === "30 ms apart" && clients === 1) measureMs *= 3;
+  return { workload, warmupMs, measureMs };
+}
+
 /** The duration of all rounds on one target. */
-export function planMs({ rows, rounds, warmupMs, measureMs }: Plan): number {
-  return rows.length * rounds * (warmupMs + measureMs);
+export function planMs(plan: Plan): number {
+  return roundsOf(plan).map((workload) => timed(workload, plan))
+    .reduce((sum, { warmupMs, measureMs }) => sum + warmupMs + measureMs, 0);
 }

@@ -6,7 +6,7 @@ import { number } from "./figures.ts";
 import { fillAll } from "./fill.ts";
 import { inTurn, measure, type Sample, untilIdle } from "./measure.ts";
 import type { Options } from "./options.ts";
-import { leftOut, type Plan, roundsOf } from "./plan.ts";
+import { leftOut, type Plan, roundsOf, timed } from "./plan.ts";
 import { headline, notesOf, type Report } from "./report.ts";
 import { seriesOf, SHAPES } from "./rows.ts";
 import type { RealStage } from "./stage.ts";
@@ -65,12 +65,11 @@ export async function* run(
 
 /** All targets run a row before the next one begins. */
 async function runRounds(plan: Plan, targets: readonly Target[]): Promise<Sample[]> {
-  const { warmupMs, measureMs } = plan;
   const samples: Sample[] = [];
   await untilIdle(targets);
   for (const [at, workload] of [...roundsOf(plan)].entries()) {
     for (const target of inTurn(targets, Math.floor(at / plan.rows.length))) {
-      const sample = await measure(target, { workload, warmupMs, measureMs });
+      const sample = await measure(target, timed(workload, plan));
       samples.push(sample);
       if (workload.readShare < 1) await untilIdle(targets);
       console.log(`${detailName(sample)}: ${number(sample.perSecond)}/s`);

@@ -34,7 +34,7 @@ Deno.test("every round has all rows, and the total time is limited", () => {
   const rounds = [...roundsOf(plan)].map(workloadName);
   assert.deepEqual(rounds, Array.from({ length: plan.rounds }, () => once).flat());
   assert.ok(planMs(plan) * TARGETS <= 9 * MINUTE_MS);
-  assert.ok(planMs(planOf({ quick: true })) * TARGETS <= 2.25 * MINUTE_MS);
+  assert.ok(planMs(planOf({ quick: true })) * TARGETS <= 3 * MINUTE_MS);
 });
 
 Deno.test("--quick selects the rows with a goal, and leftOut() returns the others", () => {
