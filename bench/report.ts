@@ -42,6 +42,8 @@ export function joined(earlier: Report | undefined, later: Report): Report {
 const GENERATOR_BUSY_MAX = 0.9;
 /** The required share of the planned rate. With less, the system was overloaded, and latencies grow. */
 const RATE_SHARE_MIN = 0.98;
+/** With more, the round has answered requests that were due before it. */
+const RATE_SHARE_MAX = 1.05;
 
 /** The targets and the machine. */
 export function headline({ targets, machine }: Pick<Report, "targets" | "machine">): string {
@@ -79,6 +81,9 @@ function notesOfDetail(detail: Detail): string[] {
   }
   if (workload.perSecond !== null && perSecond.median < workload.perSecond * RATE_SHARE_MIN) {
     notes.push("it did not keep up with the rate, so its latencies mean nothing.");
+  }
+  if (workload.perSecond !== null && perSecond.median > workload.perSecond * RATE_SHARE_MAX) {
+    notes.push("it was still catching up after the warm-up, so its latencies are too high.");
   }
   return notes.map((note) => `${detailName(detail)}: ${note}`);
 }
