@@ -32,9 +32,18 @@ const requiredNodeModules: Plugin = {
   setup: ({ onResolve, onLoad }) => {
     onResolve(
       { filter: /^/ },
-      ({ path, kind }) =>
-        kind === "require-call" && isBuiltin(path) ? { path, namespace: "required" } : undefined,
+      ({ path, kind, importer }) => {
+        if (kind !== "require-call" || !isBuiltin(path)) return undefined;
+        // Commander needs these only for subcommands in other programs, and they are slow to load.
+        const isRare = /[\\/]commander[\\/]lib[\\/]/.test(importer) &&
+          /:(child_process|fs)$/.test(path);
+        return { path, namespace: isRare ? "lazy" : "required" };
+      },
     );
+    onLoad({ filter: /^/, namespace: "lazy" }, ({ path }) => ({
+      contents:
+        `module.exports = new Proxy({}, { get: (_, name) => process.getBuiltinModule("${path}")[name] });`,
+    }));
     onLoad({ filter: /^/, namespace: "required" }, ({ path }) => ({
       contents: `module.exports = process.getBuiltinModule("${path}");`,
     }));

@@ -1,8 +1,8 @@
 /** Encrypts and decrypts in the age format. The package is loaded at its first use. */
 
-import { createHash } from "node:crypto";
 import type { Decrypter } from "age-encryption";
 import { DecodeError } from "../base/mod.ts";
+import { nodeCrypto } from "./built_ins.ts";
 
 type Chunks = AsyncIterable<Uint8Array>;
 
@@ -57,7 +57,7 @@ export const age = {
   },
 
   sha256(): { update(bytes: Uint8Array): void; hex(): string } {
-    const hash = createHash("sha256");
+    const hash = nodeCrypto().createHash("sha256");
     return { update: (bytes) => void hash.update(bytes), hex: () => hash.digest("hex") };
   },
 };

@@ -1,12 +1,12 @@
 /** The Ed25519 port, implemented with the runtime's native functions. */
 
 import { Buffer } from "node:buffer";
-import { createPrivateKey, createPublicKey, sign, verify } from "node:crypto";
 import { concat, type Ed25519, type PublicKeyBytes } from "../base/mod.ts";
+import { nodeCrypto } from "./built_ins.ts";
 
 export const ed25519: Ed25519 = {
   publicKey(privateKeyPem) {
-    const spki = createPublicKey(createPrivateKey(privateKeyPem)).export({
+    const spki = nodeCrypto().createPublicKey(nodeCrypto().createPrivateKey(privateKeyPem)).export({
       format: "der",
       type: "spki",
     });
@@ -19,7 +19,9 @@ const KEY_BYTES = 32;
 const SPKI_HEAD = Uint8Array.fromHex("302a300506032b6570032100");
 
 export function signWith(privateKeyPem: string, message: Uint8Array): Uint8Array {
-  return new Uint8Array(sign(null, message, createPrivateKey(privateKeyPem)));
+  return new Uint8Array(
+    nodeCrypto().sign(null, message, nodeCrypto().createPrivateKey(privateKeyPem)),
+  );
 }
 
 /** Whether `signature` is the signature of `message` by `key`. */
@@ -29,10 +31,10 @@ export function verifyWith(
   signature: Uint8Array,
 ): boolean {
   const spki = Buffer.from(concat([SPKI_HEAD, key]));
-  return verify(
+  return nodeCrypto().verify(
     null,
     message,
-    createPublicKey({ key: spki, format: "der", type: "spki" }),
+    nodeCrypto().createPublicKey({ key: spki, format: "der", type: "spki" }),
     signature,
   );
 }

@@ -1,8 +1,7 @@
 /** Decompresses gzip. */
 
-import { pipeline, Readable } from "node:stream";
-import { createGunzip } from "node:zlib";
 import { DecodeError } from "../base/mod.ts";
+import { nodeStream, nodeZlib } from "./built_ins.ts";
 
 const CHUNK_BYTES = 256 * 1024;
 
@@ -13,9 +12,13 @@ const CHUNK_BYTES = 256 * 1024;
 export async function* gunzip(
   chunks: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array, void, void> {
-  const input = Readable.from(copies(chunks), { highWaterMark: 1 });
+  const input = nodeStream().Readable.from(copies(chunks), { highWaterMark: 1 });
   try {
-    yield* pipeline(input, createGunzip({ chunkSize: CHUNK_BYTES }), () => {});
+    yield* nodeStream().pipeline(
+      input,
+      nodeZlib().createGunzip({ chunkSize: CHUNK_BYTES }),
+      () => {},
+    );
   } catch (error) {
     const { code, message } = error as { code?: unknown; message: string };
     throw String(code).startsWith("Z_") ? new DecodeError(message) : error;

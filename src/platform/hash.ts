@@ -3,9 +3,8 @@
  * which keeps simulations deterministic.
  */
 
-import { createHash, scrypt, timingSafeEqual } from "node:crypto";
-import { crc32 } from "node:zlib";
 import { halfSipHash, type Hash } from "../base/mod.ts";
+import { nodeCrypto, nodeZlib } from "./built_ins.ts";
 
 /** Up to this length, computing a CRC in JavaScript is faster than calling the runtime. */
 const SHORT_BYTES = 32;
@@ -30,11 +29,11 @@ export function nativeHash(): Hash {
   const key = { low, high };
   return {
     crc32: (bytes, seed = 0) =>
-      bytes.length <= SHORT_BYTES ? shortCrc32(bytes, seed) : crc32(bytes, seed),
-    sha256: (bytes) => new Uint8Array(createHash("sha256").update(bytes).digest()),
+      bytes.length <= SHORT_BYTES ? shortCrc32(bytes, seed) : nodeZlib().crc32(bytes, seed),
+    sha256: (bytes) => new Uint8Array(nodeCrypto().createHash("sha256").update(bytes).digest()),
     scrypt: (password, salt) =>
       new Promise((resolve, reject) =>
-        scrypt(
+        nodeCrypto().scrypt(
           password,
           salt,
           32,
@@ -42,8 +41,8 @@ export function nativeHash(): Hash {
           (error, key) => error ? reject(error) : resolve(new Uint8Array(key)),
         )
       ),
-    md5: (bytes) => new Uint8Array(createHash("md5").update(bytes).digest()),
+    md5: (bytes) => new Uint8Array(nodeCrypto().createHash("md5").update(bytes).digest()),
     keyed: (bytes) => halfSipHash(key, bytes),
-    equal: (a, b) => a.length === b.length && timingSafeEqual(a, b),
+    equal: (a, b) => a.length === b.length && nodeCrypto().timingSafeEqual(a, b),
   };
 }

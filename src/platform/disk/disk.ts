@@ -1,6 +1,5 @@
 /** The Disk port, implemented with the files of the operating system. */
 
-import { lchownSync, statfsSync } from "node:fs";
 import { dirname, sep } from "node:path";
 import {
   concat,
@@ -23,6 +22,7 @@ import { createFileOwnershipHelpers } from "./owner.ts";
 import { admitReaders } from "./readers.ts";
 import { SpaceReclaimer } from "./space_reclaimer.ts";
 import { isStandardInput, StandardInput } from "./standard_input.ts";
+import { nodeFs } from "../built_ins.ts";
 
 const FILE_MODE = 0o600;
 const DIRECTORY_MODE = 0o700;
@@ -30,7 +30,9 @@ const PART_BYTES = 64 * 1024;
 /** From this size on, a removed file's space is freed gradually, as each MB takes about 0.2 ms. */
 const LARGE_FILE_BYTES = 16 * 1024 * 1024;
 
-const { createFor, permissions } = createFileOwnershipHelpers({ lchownSync }, { dirname });
+const { createFor, permissions } = createFileOwnershipHelpers({
+  lchownSync: (...args) => nodeFs().lchownSync(...args),
+}, { dirname });
 
 export function nativeDisk(): Disk {
   /**
@@ -75,12 +77,12 @@ export function nativeDisk(): Disk {
     deviceOf: (path) => guard(path, "stat", () => Deno.statSync(path).dev),
     freeBytes: (path) =>
       guard(path, "stat file system", () => {
-        const { bavail, bsize } = statfsSync(path);
+        const { bavail, bsize } = nodeFs().statfsSync(path);
         return bavail * bsize;
       }),
     sizeBytes: (path) =>
       guard(path, "stat file system", () => {
-        const { blocks, bsize } = statfsSync(path);
+        const { blocks, bsize } = nodeFs().statfsSync(path);
         return blocks * bsize;
       }),
   };

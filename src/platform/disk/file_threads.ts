@@ -4,13 +4,14 @@
  * the log.
  */
 
-import * as workerThreads from "node:worker_threads";
+import type * as workerThreads from "node:worker_threads";
 import { limits } from "../../base/mod.ts";
 import type { SystemError } from "./disk_errors.ts";
 import { type FileCalls, fileCalls } from "./file_calls.ts";
 import { whenNotInUse } from "./files_in_use.ts";
 import { createFileOwnershipHelpers } from "./owner.ts";
 import { lacksFileDescriptors } from "../process/usage.ts";
+import { nodeWorkers } from "../built_ins.ts";
 
 /** How long a caller waits for a busy thread before a new one, which costs 15 MB, is started. */
 const WAIT_MS = 500;
@@ -81,7 +82,7 @@ export class FileThread {
     const calls = `(${fileCalls})(${owners}, ${whenNotInUse})`;
     const port = `require("node:worker_threads").parentPort`;
     const program = `(${answerCalls})(${port}, ${calls}, ${IDLE_MS})`;
-    this.#worker = new workerThreads.Worker(program, { eval: true });
+    this.#worker = new (nodeWorkers().Worker)(program, { eval: true });
     this.#worker.on("message", (answer: Answer | "idle") => {
       if (answer === "idle") return onIdle();
       this.#pending.shift()?.(answer);

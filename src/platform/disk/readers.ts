@@ -1,10 +1,10 @@
 /** Lets a service go on reading its token or certificate when an administrator replaces the file. */
 
-import { lchownSync } from "node:fs";
 import { dirname } from "node:path";
 import type { Readers } from "../../base/mod.ts";
 import { tryOrUndefined } from "../calls.ts";
 import { aclAdmitsGroup, copyAcl } from "./acl.ts";
+import { nodeFs } from "../built_ins.ts";
 
 const GROUP_READS = 0o040;
 const OTHERS_READ = 0o004;
@@ -23,7 +23,9 @@ export function admitReaders(path: string, { of, isPublic }: Readers): boolean {
   // A group that every new file gets was not chosen by anybody, unless the directory sets it.
   const isGroupChosen = !isShared && (former.gid !== created.gid || (directoryMode & SETGID) !== 0);
   // Only root may give a file away, and some file systems have neither owners nor modes.
-  if (isGroupChosen) tryOrUndefined(() => lchownSync(path, created.uid ?? 0, former.gid ?? 0));
+  if (isGroupChosen) {
+    tryOrUndefined(() => nodeFs().lchownSync(path, created.uid ?? 0, former.gid ?? 0));
+  }
   const { gid } = Deno.statSync(path);
   const keepsGroup = isGroupChosen && gid === former.gid;
   const replacesSecret = !isShared && !isPublic && former !== created;
@@ -32,7 +34,9 @@ export function admitReaders(path: string, { of, isPublic }: Readers): boolean {
   const group = (keepsAcl ?? keepsGroup) ? modeOf(former) & GROUP_READS : 0;
   tryOrUndefined(() => Deno.chmodSync(path, isPublic ? 0o644 : 0o600 | group));
   // Root reads the file in any case, so the owner of the directory may keep it.
-  if (!isShared && former.uid) tryOrUndefined(() => lchownSync(path, former.uid ?? 0, gid ?? 0));
+  if (!isShared && former.uid) {
+    tryOrUndefined(() => nodeFs().lchownSync(path, former.uid ?? 0, gid ?? 0));
+  }
 
   const now = Deno.statSync(path);
   if (modeOf(now) & OTHERS_READ) return true;

@@ -1,7 +1,6 @@
 /** This process and its children: arguments, environment, standard streams, signals and exit. */
 
 import { hostname, setPriority } from "node:os";
-import nodeProcess from "node:process";
 import { type Log, type Output, OutputError, type SignalName } from "../../base/mod.ts";
 import { tryOrUndefined } from "../calls.ts";
 import { endBySignal, listenForSignal } from "../workarounds/signals.ts";
@@ -11,6 +10,7 @@ import { NonBlockingLogWriter, sleepSync } from "./log_lines.ts";
 import { isJournal, notifyReady, withPriority } from "./systemd.ts";
 import { type LineRequest, readLine } from "./terminal.ts";
 import { timeZoneOf } from "./time_zone.ts";
+import { nodeProcess } from "../built_ins.ts";
 
 export type Child = {
   readonly pid: number;
@@ -125,8 +125,8 @@ export function thisProcess(): ThisProcess {
       stdout.becomeLog(settings, "info");
       const log = stderr.becomeLog(settings, "error");
       // Deno's warnings go to the log, because its own printing would block and never use JSON.
-      nodeProcess.removeAllListeners("warning");
-      nodeProcess.on(
+      nodeProcess().removeAllListeners("warning");
+      nodeProcess().on(
         "warning",
         ({ name, message }) => log.warn("runtime warning", { name, message }),
       );

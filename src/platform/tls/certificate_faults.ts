@@ -1,6 +1,5 @@
 /** Why clients would refuse the certificate of a server, although the server can use it. */
 
-import { isIP, SocketAddress } from "node:net";
 import { type CertificateCheckContext, printableText } from "../../base/mod.ts";
 import {
   parseServerCertificateInfo,
@@ -8,6 +7,7 @@ import {
   type SubjectAltName,
 } from "./certificate.ts";
 import { certificateBlocks } from "./tls_credentials.ts";
+import { nodeNet } from "../built_ins.ts";
 
 /** A check returns null, or a problem as text that follows the words "the certificate". */
 type Check = (certificate: ServerCertificateInfo, use: CertificateCheckContext) => string | null;
@@ -56,7 +56,7 @@ function wrongName(
   { hosts }: CertificateCheckContext,
 ): string | null {
   if (hosts.some((host) => names.some((name) => covers(name, host)))) return null;
-  const needed = shown({ type: isIP(hosts[0]) ? "ip" : "dns", value: hosts[0] });
+  const needed = shown({ type: nodeNet().isIP(hosts[0]) ? "ip" : "dns", value: hosts[0] });
   if (names.length === 0) {
     return "has no host in subjectAltName, and clients ignore its common name; " +
       `make one with ${needed}`;
@@ -68,13 +68,17 @@ function wrongName(
 
 /** Whether a name in a certificate matches `host` (RFC 9525, sections 6.3 and 6.4). */
 function covers({ type, value }: SubjectAltName, host: string): boolean {
-  if (isIP(host)) return type === "ip" && isIP(value) !== 0 && shortest(value) === shortest(host);
+  if (nodeNet().isIP(host)) {
+    return type === "ip" && nodeNet().isIP(value) !== 0 && shortest(value) === shortest(host);
+  }
   const [name, wanted] = [value.toLowerCase(), host.toLowerCase().replace(/\.$/, "")];
   return type === "dns" && (name === wanted || name === wanted.replace(/^[^.]+(?=\..+\.)/, "*"));
 }
 
 function shortest(address: string): string {
-  return isIP(address) === 6 ? new SocketAddress({ address, family: "ipv6" }).address : address;
+  return nodeNet().isIP(address) === 6
+    ? new (nodeNet().SocketAddress)({ address, family: "ipv6" }).address
+    : address;
 }
 
 /** Formats a name as openssl takes it, for example `DNS:example.com`. */

@@ -1,9 +1,9 @@
 /** Access to backup stores on the internet: trusted authorities, and the variables of AWS. */
 
-import { rootCertificates } from "node:tls";
 import { cleanVariables, err, type FetchRoleKeys, ok, type Result } from "../../base/mod.ts";
 import { fetchRoleKeys } from "./aws_roles.ts";
 import { certificatesIn, certificatesOnly } from "./tls_credentials.ts";
+import { nodeTls } from "../built_ins.ts";
 
 type WebFetch = (url: string, init: RequestInit) => Promise<Response>;
 
@@ -29,7 +29,8 @@ export function s3FetchAndEnvironment(): S3FetchAndEnvironment {
     variables,
     fetchRoleKeys,
     home: env["HOME"] || env["USERPROFILE"] || undefined,
-    web: async (url, init) => await (standard ??= trusting([...rootCertificates]))(url, init),
+    web: async (url, init) =>
+      await (standard ??= trusting([...nodeTls().rootCertificates]))(url, init),
     webTrusting: (authorities) => {
       if (last?.authorities === authorities) return ok(last.web);
       const web = trustingOnly(authorities);

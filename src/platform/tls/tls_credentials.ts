@@ -4,7 +4,7 @@
  * written PEM, because its parser silently stops at a byte order mark or a missing line break.
  */
 
-import { createPrivateKey, X509Certificate } from "node:crypto";
+import type { X509Certificate } from "node:crypto";
 import {
   type CertificateExpiry,
   err,
@@ -15,6 +15,7 @@ import {
   printableText,
   type Result,
 } from "../../base/mod.ts";
+import { nodeCrypto } from "../built_ins.ts";
 
 /** Errors of the runtime, and what they mean. */
 const REASONS: readonly [says: RegExp, means: string][] = [
@@ -61,7 +62,7 @@ function isSwapped(certificate: string, keys: readonly PemBlock[]): boolean {
 /** Returns advice if the private key matches a certificate other than the first, or else null. */
 function misplaced([first, ...others]: X509Certificate[], privateKey: string): string | null {
   try {
-    const key = createPrivateKey(privateKey);
+    const key = nodeCrypto().createPrivateKey(privateKey);
     const own = others.find((one) => one.checkPrivateKey(key));
     if (own === undefined) return null;
     return `the certificate of ${oneLine(own.subject)}, which matches the private key, must come ` +
@@ -107,7 +108,7 @@ export function certificatesIn(pem: string): Result<X509Certificate[], string> {
     return err(`it contains no certificate in PEM format${insteadOf(blocks.value)}`);
   }
   try {
-    return ok(certificates.map((block) => new X509Certificate(pemText(block))));
+    return ok(certificates.map((block) => new (nodeCrypto().X509Certificate)(pemText(block))));
   } catch {
     return err("it contains a damaged certificate");
   }
