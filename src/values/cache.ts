@@ -4,6 +4,8 @@
  * Short values are copied into a ring buffer, because an object for each would slow the garbage
  * collector down. A value that is read again is copied to the front, so a scan does not push out
  * what is in constant use. Long values are kept as they are, and all their readers share them.
+ *
+ * The ring begins small, and grows only while clients read values that it does not have.
  */
 
 import { pooledBytes } from "../base/mod.ts";
@@ -13,6 +15,8 @@ const SHORT_BYTES_MAX = 32 * 1024;
 /** Each value in the ring follows the number of its file and its offset. */
 const HEAD_BYTES = 8;
 const RING_SHARE = 3 / 4;
+const RING_BYTES_MIN = 3 * 1024 * 1024;
+const RING_GROWTH = 4;
 const RING_BYTES_PER_BUCKET = 64;
 
 export class ValueCache {
@@ -22,6 +26,8 @@ export class ValueCache {
   /** The long values, from the least to the most recently used. */
   readonly #long = new Map<string, Uint8Array>();
   #longBytes = 0;
+  /** The bytes of short values that had to be read from disk since the ring was made. */
+  #missedBytes = 0;
 
   constructor(sizeBytes: number) {
     this.#ringBytes = Math.floor(RING_SHARE * sizeBytes / 8) * 8;
@@ -43,7 +49,9 @@ export class ValueCache {
 
   /** A long `value` is not copied, so it must not change. */
   put(place: Place, value: Uint8Array): void {
-    if (this.isShort(place)) return (this.#ring ??= new Ring(this.#ringBytes)).put(place, value);
+    if (this.isShort(place)) {
+      return (this.#ring ??= new Ring(Math.min(RING_BYTES_MIN, this.#ringBytes))).put(place, value);
+    }
     const name = placeName(place);
     if (this.#long.has(name)) return;
     this.#long.set(name, value);
@@ -53,6 +61,17 @@ export class ValueCache {
       this.#long.delete(oldest);
       this.#longBytes -= buffer.byteLength;
     }
+  }
+
+  /** Like `put`, for a value that had to be read from disk. A larger ring begins empty. */
+  putMissed(place: Place, value: Uint8Array): void {
+    if (this.isShort(place)) this.#missedBytes += HEAD_BYTES + value.length;
+    const ringBytes = this.#ring?.sizeBytes ?? Infinity;
+    if (this.#missedBytes > ringBytes && ringBytes < this.#ringBytes) {
+      this.#ring = new Ring(Math.min(RING_GROWTH * ringBytes, this.#ringBytes));
+      this.#missedBytes = 0;
+    }
+    this.put(place, value);
   }
 
   /** Whether `put` copies the value. */
@@ -87,6 +106,10 @@ class Ring {
     const bits = Math.max(1, Math.floor(Math.log2(sizeBytes / RING_BYTES_PER_BUCKET)));
     this.#positions = new Float64Array(2 ** bits);
     this.#round = this.#end = 2 * sizeBytes;
+  }
+
+  get sizeBytes(): number {
+    return this.#bytes.length;
   }
 
   get usedBytes(): number {

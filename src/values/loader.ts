@@ -50,7 +50,7 @@ export class ValueLoader {
     const bytes = reader?.readNow(place.file, place.offset, place.length);
     if (bytes === undefined || hash.crc32(bytes) !== place.check) return undefined;
     this.counts.read++;
-    if (purpose === "client") cache.put(place, bytes);
+    if (purpose === "client") cache.putMissed(place, bytes);
     return bytes;
   }
 
@@ -121,7 +121,7 @@ export class ValueLoader {
       // A view would keep the whole span in memory for as long as a client takes.
       const bytes = isCached && part.length < read.length ? part.slice() : part;
       this.counts.read++;
-      if (isCached) cache.put(wanted, bytes);
+      if (isCached) cache.putMissed(wanted, bytes);
       outcomes[at] = kept(wanted, bytes);
     }
   }

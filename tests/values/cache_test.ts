@@ -42,3 +42,14 @@ for (const [kind, length] of [["short", 1_000], ["long", 40_000]] as const) {
     assert.equal(cache.get(placeOf(1, length)), undefined);
   });
 }
+
+Deno.test("ValueCache stays small under writes, and grows until it has what clients read", () => {
+  const [cache, value] = [new ValueCache(64 * 2 ** 20), bytesOf(1, 4_000)];
+  const places = Array.from({ length: 1_400 }, (_, number) => placeOf(number, value.length));
+  for (const place of places) cache.put(place, value);
+  assert.ok(cache.sizeBytes < 4 * 2 ** 20, `${cache.sizeBytes} bytes`);
+  for (const place of [...places, ...places, ...places]) {
+    if (cache.get(place) === undefined) cache.putMissed(place, value);
+  }
+  assert.equal(places.filter((place) => cache.get(place) === undefined).length, 0);
+});

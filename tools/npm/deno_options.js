@@ -7,10 +7,12 @@
  * By default the heap limit depends on the memory of the machine (2 or 4 GiB). A fixed one makes Keva's
  * limits for data valid on every machine. Semi-spaces of 8 MiB save about 60 MiB of memory at the same
  * speed, because few young objects survive a collection. V8 compiles functions in batches; with larger
- * ones, a short command ends before most of them are compiled, which saves 2 ms.
+ * ones, a short command ends before most of them are compiled, which saves 2 ms. The heap may grow by
+ * half between full collections instead of fourfold. That saves a busy node 80 MiB, and makes writes take
+ * about 8 % more CPU time.
  */
 const HEAP_FLAGS = "--max-old-space-size=4096,--max-semi-space-size=8" +
-  ",--baseline-batch-compilation-threshold=65536";
+  ",--baseline-batch-compilation-threshold=65536,--heap-growing-percent=50";
 
 /**
  * A full collection begins when the buffers have grown by 4 %. By default 64 MiB are enough, so the time

@@ -1,7 +1,8 @@
 /**
  * Decides when the process gives memory back to the operating system. That happens after the items
- * have shrunk by a quarter, after a snapshot has replaced them, after a backup was sent, and near
- * the memory limit. Near that limit, `bufferShare` also shrinks the buffers for client responses.
+ * have shrunk by a quarter, after a snapshot has replaced them, after a backup was sent, when the
+ * node comes to rest, and near the memory limit. Near that limit, `bufferShare` also shrinks the
+ * buffers for client responses.
  */
 
 import type { Clock, Process } from "../../base/mod.ts";
@@ -28,6 +29,8 @@ const TIGHT = { leftBytes: 192 * 1024 * 1024, garbageBytes: 12 * 1024 * 1024, ga
 const FULL = { share: 1 / 2, grownBytes: 32 * 1024 * 1024, intervalMs: 2_000 };
 /** As memory use rises from 70% to 85% of the limit, buffer limits shrink to a quarter. */
 const SHRINKING = { from: 0.7, to: 0.85, shareMin: 1 / 4 };
+/** A node is at rest if it has used less than `cpuShare` of a core for `ms`. */
+const REST = { ms: 5_000, cpuShare: 0.1 };
 const LOOK_MS = { tight: 100, usual: 1_000 };
 /** How long the memory limit is cached. It rarely changes, and is slow to read. */
 const LIMIT_KEPT_MS = 10_000;
@@ -52,6 +55,11 @@ export class MemoryReleaseScheduler {
   #returnAt = 0;
   /** Estimates the heap without garbage: its smallest size since the last forced collection. */
   #liveHeapBytes = Infinity;
+
+  /** When the present period of `REST.ms` began, and the CPU time until then. */
+  #period = { at: -Infinity, cpuSeconds: 0 };
+  /** The lowest resident size of the process since memory was last returned for its growth. */
+  #restingBytes = Infinity;
 
   /** `memoryBytes` overrides the memory limit that the system reports. */
   constructor(ports: Ports, memoryBytes?: number) {
@@ -97,6 +105,18 @@ export class MemoryReleaseScheduler {
       grownBytes >= FULL.grownBytes;
     if (!isDue) return;
     [this.#returnAt, this.#residentBytesMin] = [nowMs + FULL.intervalMs, residentBytes];
+    this.#restingBytes = residentBytes;
+    this.#ports.process.returnMemory?.();
+  }
+
+  #returnAtRest({ residentBytes, cpuSeconds }: ReturnType<Process["usage"]>, nowMs: number): void {
+    this.#restingBytes = Math.min(this.#restingBytes, residentBytes);
+    const period = this.#period;
+    if (nowMs < period.at + REST.ms) return;
+    this.#period = { at: nowMs, cpuSeconds };
+    const isAtRest = 1_000 * (cpuSeconds - period.cpuSeconds) < REST.cpuShare * (nowMs - period.at);
+    if (!isAtRest || residentBytes < this.#restingBytes + FREED_BYTES_MIN) return;
+    this.#restingBytes = residentBytes;
     this.#ports.process.returnMemory?.();
   }
 
@@ -106,7 +126,9 @@ export class MemoryReleaseScheduler {
       const bytes = this.#memoryBytes ?? process.memoryLimitBytes?.() ?? Infinity;
       this.#limit = { bytes, until: nowMs + LIMIT_KEPT_MS };
     }
-    const { residentBytes, heapBytes } = process.usage();
+    const usage = process.usage();
+    const { residentBytes, heapBytes } = usage;
+    this.#returnAtRest(usage, nowMs);
     const usedShare = residentBytes / this.#limit.bytes;
     const pressure = (usedShare - SHRINKING.from) / (SHRINKING.to - SHRINKING.from);
     this.#bufferShare = 1 - (1 - SHRINKING.shareMin) * Math.min(1, Math.max(0, pressure));

@@ -242,7 +242,7 @@ function logRecovery(log: Log, { identity, recovered }: DataDirectory): void {
   });
 }
 
-/** The size of the value cache. It is capped, because the cache is allocated all at once. */
+/** The size up to which the value cache grows. It is capped, because the cache never shrinks. */
 function cacheBytesOf({ storage, ports: { log, process } }: NodeOptions): number {
   const machineBytes = process.memoryLimitBytes?.() ?? Infinity;
   const memoryBytes = Math.min(storage.memoryBytes ?? Infinity, machineBytes);

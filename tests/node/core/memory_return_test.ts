@@ -66,3 +66,22 @@ Deno.test("Near the memory limit, buffers shrink, and freed memory is returned a
   });
   assert.equal(seen.join(), "0 1.000,0 1.000,1 1.000,1 1.000,2 0.625,3 0.250,3 1.000");
 });
+
+Deno.test("MemoryReturn acts once when a node that has grown comes to rest", () => {
+  const clock = new VirtualClock();
+  let [returns, usage] = [0, usageOf(0, 0)];
+  const process = { usage: () => usage, returnMemory: () => returns++ };
+  const memory = new MemoryReleaseScheduler({ clock, process });
+  const returnsAfter = (residentMib: number, cpuShare: number): number => {
+    for (let second = 0; second < 30; second++) {
+      usage = { ...usageOf(residentMib, 0), cpuSeconds: usage.cpuSeconds + cpuShare };
+      clock.stall(1_000);
+      memory.tick({ sizeBytes: 0, applied: 0 }, 0);
+    }
+    return returns;
+  };
+  assert.equal(returnsAfter(100, 1), 0);
+  assert.equal(returnsAfter(200, 1), 0, "the node is busy");
+  assert.equal(returnsAfter(200, 0.02), 1);
+  assert.equal(returnsAfter(210, 0.02), 1, "it has hardly grown");
+});
