@@ -377,11 +377,13 @@ export class ByteReader {
     return this.raw(this.u32());
   }
 
-  text(): string {
+  /** If the text is `likely`, that string is returned, which is faster than making a new one. */
+  text(likely = ""): string {
     const at = this.#offset;
     const length = this.u16();
     if (length === 0) return "";
     const start = this.#take(length);
+    if (length === likely.length && hasAsciiAt(this.#bytes, start, likely)) return likely;
     const short = shortAscii(this.#bytes, start, start + length);
     if (short !== null) return short;
     const text = fromUtf8(this.#bytes.subarray(start, start + length));
@@ -437,6 +439,16 @@ function isShortAscii(text: string): boolean {
 function shortAscii(bytes: Uint8Array, from: number, to: number): string | null {
   if (to - from > SHORT_TEXT || !isAscii(bytes, from, to)) return null;
   return latin1Text(bytes, from, to);
+}
+
+/** Whether `text` is ASCII, and `bytes` has it at `start`. The time depends only on its length. */
+export function hasAsciiAt(bytes: Uint8Array, start: number, text: string): boolean {
+  let difference = 0;
+  for (let i = 0; i < text.length; i++) {
+    const code = text.charCodeAt(i);
+    difference |= code ^ (bytes[start + i] as number) | code >> 7;
+  }
+  return difference === 0;
 }
 
 export function isAscii(bytes: Uint8Array, from = 0, to = bytes.length): boolean {

@@ -231,10 +231,9 @@ export class ReplicatedData {
 
   /** Adds an item of a checkpoint. False if its key is not above all others. */
   restoreItem(stored: StoredItem): boolean {
-    const { key, revision, lease } = stored;
-    if (!this.#items.order.endsBefore(this.#items.comparison(key))) return false;
-    const slot = this.#items.add(key, stored, stored.contentType);
-    this.#items.setRevision(slot, revision, stored);
+    const { key, lease } = stored;
+    const slot = this.#items.append(stored);
+    if (slot === NO_SLOT) return false;
     if (lease !== undefined) this.#setLifetime(slot, key, 0, lease);
     this.#digest.add(this.hash.crc32(key), key.length, stored);
     this.#count(stored, 1);

@@ -265,9 +265,9 @@ export class Loop implements LoopControl {
     intake.tick(from);
     for (const part of [fullDisk, room, admission]) part.tick();
     const { historyFetcher, historyIndexer } = this.parts;
-    for (const part of [scrubber, historyFetcher, historyLimits, cleaner, eraser, historyIndexer]) {
-      part.tick();
-    }
+    for (const part of [scrubber, historyFetcher, historyLimits, cleaner, eraser]) part.tick();
+    // Indexing would take a quarter of the time in which clients wait for the replay.
+    if (this.#replayEnd === Infinity) historyIndexer.tick();
   }
 
   #handOverIfUnfit(): void {

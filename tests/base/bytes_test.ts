@@ -145,3 +145,11 @@ Deno.test("concatAndFree frees whole buffers, but not one that a part only share
   assert.deepEqual(concatAndFree([own, shared.subarray(1)]), Uint8Array.of(1, 2, 4));
   assert.deepEqual([own.buffer.detached, shared.buffer.detached], [true, false]);
 });
+
+Deno.test("ByteReader.text() does not depend on the likely text", () => {
+  const texts = ["", "ab", "ac", "abc", "ä", "Ã¤"];
+  for (const text of texts) {
+    const bytes = new ByteWriter().text(text).finish();
+    for (const likely of texts) assert.equal(new ByteReader(bytes).text(likely), text);
+  }
+});

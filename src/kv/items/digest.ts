@@ -70,16 +70,12 @@ export class ItemsDigest {
     const lengths = Math.imul(keyBytes, 0x9e3779b1) ^ length;
     const revisionHigh = Math.floor(revision / 2 ** 32);
     const counts = checkOfCounts(item);
-    const lane = (seed: number) => {
-      let x = mix(seed ^ keyCheck ^ counts);
-      x = mix(x ^ check);
-      x = mix(x ^ type);
-      x = mix(x ^ lengths);
-      x = mix(x ^ (revision >>> 0));
-      return mix(x ^ revisionHigh);
-    };
-    this.#low = (this.#low + sign * lane(LOW_SEED)) >>> 0;
-    this.#high = (this.#high + sign * lane(HIGH_SEED)) >>> 0;
+    let low = mix(mix(mix(LOW_SEED ^ keyCheck ^ counts) ^ check) ^ type);
+    let high = mix(mix(mix(HIGH_SEED ^ keyCheck ^ counts) ^ check) ^ type);
+    low = mix(mix(mix(low ^ lengths) ^ revision) ^ revisionHigh);
+    high = mix(mix(mix(high ^ lengths) ^ revision) ^ revisionHigh);
+    this.#low = (this.#low + sign * low) >>> 0;
+    this.#high = (this.#high + sign * high) >>> 0;
   }
 
   #checkOfType(contentType: string): number {

@@ -18,6 +18,9 @@ const NO_COUNTS: Counts = {};
 
 export const VERSION_AND_LEASE_BYTES_MAX = 25;
 
+/** Most items have the content type of the one before. */
+let lastContentType = "";
+
 export function readKey(reader: ByteReader): Uint8Array {
   const key = reader.bytes();
   if (key.length === 0 || key.length > limits.keyBytesMax) {
@@ -28,7 +31,7 @@ export function readKey(reader: ByteReader): Uint8Array {
 
 export function readContentType(reader: ByteReader): string {
   const before = reader.offset;
-  const contentType = reader.text();
+  const contentType = lastContentType = reader.text(lastContentType);
   if (reader.offset - before > TEXT_LENGTH_BYTES + limits.contentTypeBytesMax) {
     throw new DecodeError("content type too long");
   }
@@ -110,7 +113,7 @@ export function storedItemEnd(bytes: Uint8Array, start: number): number {
 
 export function readStoredItem(reader: ByteReader, key: Uint8Array, expiresMs = 0): StoredItem {
   const typeAt = reader.offset;
-  const contentType = reader.text();
+  const contentType = lastContentType = reader.text(lastContentType);
   const typeBytes = reader.offset - typeAt - TEXT_LENGTH_BYTES;
   const revision = reader.u64();
   const { file, offset, length, check } = readPlace(reader);

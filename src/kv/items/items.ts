@@ -13,7 +13,7 @@ import { KeyIndex } from "./key_index.ts";
 import { ascendingSlots, countBetween, descendingSlots, KeyOrder } from "./key_order.ts";
 import { SLOTS_PER_SORT_MAX, sortByKey } from "./key_sort.ts";
 import { SlabAllocator } from "./slabs.ts";
-import { ItemSlotTable, type Slot } from "./slots.ts";
+import { ItemSlotTable, NO_SLAB, NO_SLOT, type Slot } from "./slots.ts";
 import type { Item, KeyRange, LeaseId, StoredItem } from "../types.ts";
 
 /** How many slots one step of `inFile` examines. */
@@ -80,6 +80,18 @@ export class Items {
     return slot;
   }
 
+  /** Adds an item without its lifetime. Returns NO_SLOT if its key is not above all others. */
+  append(stored: StoredItem): Slot {
+    const { key } = stored;
+    if (!this.order.endsBefore(this.comparison(key))) return NO_SLOT;
+    const slot = this.#slots.take();
+    this.#slots.fill(slot, stored);
+    this.#slabs.put(slot, key, this.#types.bytes(stored.contentType));
+    this.#index.addLater(this.#hash.keyed(key), slot);
+    this.#order.append(slot);
+    return slot;
+  }
+
   setValue(slot: Slot, value: Place): void {
     this.#slots.setValue(slot, value);
   }
@@ -119,6 +131,24 @@ export class Items {
 
   setLifetime(slot: Slot, expiresMs: number, lease: LeaseId | undefined): void {
     this.#slots.setLifetime(slot, expiresMs, lease);
+  }
+
+  /**
+   * Brings these items into the processor's cache. In a short loop the processor waits for many of
+   * them at once. The result only keeps the compiler from removing the loops.
+   */
+  prefetch(list: Uint32Array, count: number): number {
+    const slots = this.#slots;
+    let sum = 0;
+    for (let at = 0; at < count; at++) {
+      const slot = list[at] as Slot;
+      sum ^= slots.slab(slot) ^ slots.valueOffset(slot);
+    }
+    for (let at = 0; at < count; at++) {
+      const slot = list[at] as Slot;
+      if (slots.slab(slot) !== NO_SLAB) sum ^= this.#slabs.of(slot).bytes[slots.offset(slot)] ?? 0;
+    }
+    return sum;
   }
 
   keyAt(slot: Slot): Uint8Array {

@@ -12,6 +12,9 @@ const BUCKETS_MIN = 16;
 const USED_QUARTERS_MAX = 3;
 /** A table is halved when less than this share of its buckets is used. */
 const USED_SHARE_MIN = 1 / 16;
+/** This bounds the pause in which a table inserts the keys from `addLater`. */
+const LATER_LENGTH_MAX = 2 * 8_192;
+const NONE = new Uint32Array(0);
 
 export class KeyIndex {
   readonly #tables = Array.from({ length: 2 ** TABLE_BITS }, () => new Table());
@@ -32,6 +35,15 @@ export class KeyIndex {
     this.#table(hash).add(hash, slot);
   }
 
+  /**
+   * Like `add`, for loading many keys. Each table takes its keys when it is next used, so it grows
+   * less often and stays in the processor's cache meanwhile.
+   */
+  addLater(hash: number, slot: Slot): void {
+    this.#size++;
+    (this.#tables[hash >>> 32 - TABLE_BITS] as Table).addLater(hash, slot);
+  }
+
   /** Removes `slot`, which must be in the index under `hash`. */
   remove(hash: number, slot: Slot): void {
     this.#size--;
@@ -39,7 +51,7 @@ export class KeyIndex {
   }
 
   #table(hash: number): Table {
-    return this.#tables[hash >>> 32 - TABLE_BITS] as Table;
+    return (this.#tables[hash >>> 32 - TABLE_BITS] as Table).completed();
   }
 }
 
@@ -48,6 +60,32 @@ class Table {
   #buckets = new Uint32Array(2 * BUCKETS_MIN);
   #mask = BUCKETS_MIN - 1;
   #size = 0;
+  /** The hashes and slots from `addLater`, and how many of these numbers are in use. */
+  #later = NONE;
+  #laterLength = 0;
+
+  addLater(hash: number, slot: Slot): void {
+    if (this.#laterLength === LATER_LENGTH_MAX) this.completed();
+    if (this.#laterLength === this.#later.length) {
+      const larger = new Uint32Array(Math.max(BUCKETS_MIN, 2 * this.#laterLength));
+      larger.set(this.#later);
+      this.#later = larger;
+    }
+    this.#later[this.#laterLength++] = hash;
+    this.#later[this.#laterLength++] = slot;
+  }
+
+  /** Inserts what `addLater` has collected. */
+  completed(): this {
+    if (this.#laterLength === 0) return this;
+    const later = this.#later;
+    this.#grow(this.#laterLength / 2);
+    for (let at = 0; at < this.#laterLength; at += 2) {
+      this.#put(later[at] as number, (later[at + 1] as number) + 1);
+    }
+    [this.#later, this.#laterLength] = [NONE, 0];
+    return this;
+  }
 
   find(hash: number, isIt: (slot: Slot) => boolean): Slot {
     const buckets = this.#buckets;
@@ -59,8 +97,7 @@ class Table {
   }
 
   add(hash: number, slot: Slot): void {
-    if (4 * (this.#size + 1) > USED_QUARTERS_MAX * (this.#mask + 1)) this.#resize(2);
-    this.#size++;
+    this.#grow(1);
     this.#put(hash, slot + 1);
   }
 
@@ -82,6 +119,13 @@ class Table {
     }
     buckets[2 * at] = buckets[2 * at + 1] = 0;
     if (this.#mask >= BUCKETS_MIN && this.#size < USED_SHARE_MIN * this.#mask) this.#resize(1 / 2);
+  }
+
+  #grow(count: number): void {
+    this.#size += count;
+    let factor = 1;
+    while (4 * this.#size > USED_QUARTERS_MAX * factor * (this.#mask + 1)) factor *= 2;
+    if (factor > 1) this.#resize(factor);
   }
 
   #put(hash: number, entry: number): void {

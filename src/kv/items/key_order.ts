@@ -57,8 +57,8 @@ export class KeyOrder {
 
   /** Inserts `slot`, whose key must be new. `compare` compares that key with another slot's. */
   add(slot: Slot, compare: SlotKeyComparator): void {
-    // A key above all others is appended without a search, as happens when a snapshot is loaded.
-    if (this.endsBefore(compare)) return this.#append(slot);
+    // A key above all others is appended without a search.
+    if (this.endsBefore(compare)) return this.append(slot);
     let { run: at, position } = placeOf(this.#runs, compare);
     if (this.#run(at).length === RUN_SLOTS) {
       const kept = RUN_SLOTS / 2;
@@ -84,8 +84,11 @@ export class KeyOrder {
     else if (run.length < RUN_SLOTS / 4 && !this.#join(at)) this.#join(at - 1);
   }
 
-  /** A full run is not split, or else ascending keys would leave all runs half empty. */
-  #append(slot: Slot): void {
+  /**
+   * Adds `slot`, whose key must be above all others. A full run is not split, or else ascending
+   * keys would leave all runs half empty.
+   */
+  append(slot: Slot): void {
     const runs = this.#runs;
     if ((runs[runs.length - 1]?.length ?? RUN_SLOTS) === RUN_SLOTS) runs.push(new Run(this.#epoch));
     const run = this.#own(runs.length - 1);

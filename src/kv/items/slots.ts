@@ -6,11 +6,12 @@
  */
 
 import type { Place } from "../../values/mod.ts";
-import type { LeaseId } from "../types.ts";
+import type { LeaseId, StoredItem } from "../types.ts";
 
 const WORDS = 12;
 const PAGE_SLOTS = 4096;
 const PAGE_SHIFT = 12;
+const PAGE_MASK = PAGE_SLOTS - 1;
 const HIGH = 2 ** 32;
 
 /** An item's row in the table of items. After the item is deleted, another one may get it. */
@@ -70,6 +71,19 @@ export class ItemSlotTable {
     this.#set(slot, FILE, 0);
     this.#set(slot, OFFSET, this.#firstFree + 1);
     this.#firstFree = slot;
+  }
+
+  /** Sets all that is not about the key, and clears the lifetime. */
+  fill(slot: Slot, stored: StoredItem): void {
+    const page = this.#pages[slot >>> PAGE_SHIFT] as Uint32Array;
+    const at = (slot & PAGE_MASK) * WORDS;
+    page[at + TYPE_BYTES] = page[at + LIFETIME] = page[at + LIFETIME + 1] = 0;
+    page[at + FILE] = stored.file;
+    page[at + VALUE_OFFSET] = stored.offset;
+    page[at + VALUE_BYTES] = stored.length;
+    page[at + CHECK] = stored.check;
+    this.setRevision(slot, stored.revision);
+    this.setCounts(slot, stored.created, stored.version);
   }
 
   /** Sets the slab (buffer) and the offset at which the key in `slot` is stored. */
@@ -156,19 +170,19 @@ export class ItemSlotTable {
   }
 
   created(slot: Slot): number {
-    return this.#counts[slot >>> PAGE_SHIFT]?.[2 * (slot % PAGE_SLOTS)] || this.revision(slot);
+    return this.#counts[slot >>> PAGE_SHIFT]?.[2 * (slot & PAGE_MASK)] || this.revision(slot);
   }
 
   version(slot: Slot): number {
-    return this.#counts[slot >>> PAGE_SHIFT]?.[2 * (slot % PAGE_SLOTS) + 1] || 1;
+    return this.#counts[slot >>> PAGE_SHIFT]?.[2 * (slot & PAGE_MASK) + 1] || 1;
   }
 
   setCounts(slot: Slot, created: number, version: number): void {
     const page = slot >>> PAGE_SHIFT;
     if (version === 1 && this.#counts[page] === null) return;
     const counts = this.#counts[page] ??= new Float64Array(2 * PAGE_SLOTS);
-    counts[2 * (slot % PAGE_SLOTS)] = version === 1 ? 0 : created;
-    counts[2 * (slot % PAGE_SLOTS) + 1] = version;
+    counts[2 * (slot & PAGE_MASK)] = version === 1 ? 0 : created;
+    counts[2 * (slot & PAGE_MASK) + 1] = version;
   }
 
   #isLeased(slot: Slot): boolean {
@@ -177,12 +191,12 @@ export class ItemSlotTable {
 
   #get(slot: Slot, word: number): number {
     const page = this.#pages[slot >>> PAGE_SHIFT] as Uint32Array;
-    return page[(slot % PAGE_SLOTS) * WORDS + word] as number;
+    return page[(slot & PAGE_MASK) * WORDS + word] as number;
   }
 
   #set(slot: Slot, word: number, value: number): void {
     const page = this.#pages[slot >>> PAGE_SHIFT] as Uint32Array;
-    page[(slot % PAGE_SLOTS) * WORDS + word] = value;
+    page[(slot & PAGE_MASK) * WORDS + word] = value;
   }
 
   #getLong(slot: Slot, word: number): number {
@@ -190,7 +204,7 @@ export class ItemSlotTable {
   }
 
   #setLong(slot: Slot, word: number, value: number): void {
-    this.#set(slot, word, value % HIGH);
+    this.#set(slot, word, value >>> 0);
     this.#set(slot, word + 1, Math.floor(value / HIGH));
   }
 }

@@ -13,7 +13,7 @@
 import { assert, compareBytes, invariant } from "../../base/mod.ts";
 import type { Items } from "./items.ts";
 import { KeptItems } from "./kept_items.ts";
-import { ascendingSlots, type SortedSlotRuns } from "./key_order.ts";
+import type { SortedSlotRuns } from "./key_order.ts";
 import type { Slot } from "./slots.ts";
 import type { StoredItem } from "../types.ts";
 
@@ -69,10 +69,13 @@ export class PointInTimeView {
   /** All items in key order. Call it only once: items that were read are not preserved any more. */
   *entriesOnce(): Generator<StoredItem> {
     assert(this.#passed === undefined, "a view is read once");
-    for (const slot of ascendingSlots(this.#runs)) {
-      const stored = this.#at(slot);
-      this.#passed = stored.key;
-      yield stored;
+    for (const run of this.#runs) {
+      this.#items.prefetch(run.slots, run.length);
+      for (let at = 0; at < run.length; at++) {
+        const stored = this.#at(run.at(at));
+        this.#passed = stored.key;
+        yield stored;
+      }
     }
   }
 

@@ -5,10 +5,14 @@ import { type Clock, sleep } from "../../base/mod.ts";
 const PAUSE_SHARE = 3;
 /** Pauses grow with the duration of a step. This cap lets work finish on a very slow disk too. */
 const PAUSE_MS_MAX = 100;
+/** On a busy node a pause lasts until the next turn. The work makes up for at most this much. */
+const CREDIT_MS_MAX = 3;
 
 export class Pacer {
   readonly #clock: Clock;
   #startedAt: number;
+  /** How long the work may go on without a pause, because the last one took longer than asked. */
+  #creditMs = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -17,8 +21,13 @@ export class Pacer {
 
   /** Call after each step of work. Sleeps three times as long as the step took, up to a cap. */
   async pause(): Promise<void> {
-    await rest(this.#clock, this.#clock.now() - this.#startedAt);
+    const pausedAt = this.#clock.now();
+    const workedMs = pausedAt - this.#startedAt - this.#creditMs;
+    if (workedMs < 0) return;
+    await rest(this.#clock, workedMs);
     this.#startedAt = this.#clock.now();
+    const unusedMs = (this.#startedAt - pausedAt) / PAUSE_SHARE - workedMs;
+    this.#creditMs = Math.max(0, Math.min(unusedMs, CREDIT_MS_MAX));
   }
 }
 

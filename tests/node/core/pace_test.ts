@@ -1,7 +1,7 @@
 /** Long work gives way to clients. */
 
 import assert from "node:assert/strict";
-import { pauseWhenBusy } from "../../../src/node/core/pace.ts";
+import { Pacer, pauseWhenBusy } from "../../../src/node/core/pace.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 
 Deno.test("pauseWhenBusy() rests three times as long as it worked, but only after writes", async () => {
@@ -19,4 +19,21 @@ Deno.test("pauseWhenBusy() rests three times as long as it worked, but only afte
   assert.equal(await restAfter(5), 0);
   writes++;
   assert.deepEqual([await restAfter(5), await restAfter(1), await restAfter(200)], [15, 3, 0]);
+});
+
+Deno.test("Pacer gets a quarter of the time, also if each pause lasts a whole busy turn", async () => {
+  const clock = new VirtualClock();
+  const after = clock.after.bind(clock);
+  clock.after = (ms, run) => after(Math.max(ms, 9), run);
+  const [pacer, from] = [new Pacer(clock), clock.now()];
+  let tookMs = 0;
+  void (async () => {
+    for (let step = 0; step < 200; step++) {
+      clock.stall(0.5);
+      await pacer.pause();
+    }
+    tookMs = clock.now() - from;
+  })();
+  await clock.until(() => tookMs > 0);
+  assert.ok(tookMs >= 380 && tookMs <= 440, `100 ms of work took ${tookMs} ms`);
 });
