@@ -10,7 +10,7 @@
  * - offsets are relative to the start of the head, because the caller may move it between calls.
  */
 
-import { latin1Text } from "../../base/mod.ts";
+import { hasAsciiAt, latin1Text } from "../../base/mod.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import {
   CONTROL_CHAR_IN_LINE,
@@ -67,6 +67,8 @@ export class HeadParser {
   #chunkedCount = 0;
   #closeAsked = false;
   #keepAliveAsked = false;
+  /** A connection mostly repeats its token, and the same string need not be made or hashed again. */
+  #lastAuthorization = "";
 
   constructor(limits: HeadLimits) {
     this.#limits = limits;
@@ -125,7 +127,11 @@ export class HeadParser {
       const nameEnd = start + (this.#fields[at + 1] as number);
       if (!equalsIgnoreCase(bytes, nameStart, nameEnd, name)) continue;
       const valueStart = start + (this.#fields[at + 2] as number);
-      const value = latin1Text(bytes, valueStart, start + (this.#fields[at + 3] as number));
+      const valueEnd = start + (this.#fields[at + 3] as number);
+      const last = name === "authorization" ? this.#lastAuthorization : "";
+      const isSame = last.length === valueEnd - valueStart && hasAsciiAt(bytes, valueStart, last);
+      const value = isSame ? last : latin1Text(bytes, valueStart, valueEnd);
+      if (name === "authorization") this.#lastAuthorization = value;
       found = joinValues(name, found, value);
     }
     return found;

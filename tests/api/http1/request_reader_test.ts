@@ -10,6 +10,7 @@ import { RequestReader } from "../../../src/api/http1/request_reader.ts";
 import type { RequestLimits } from "../../../src/api/http/limits.ts";
 import { ResponseWriter } from "../../../src/api/http1/response_writer.ts";
 import { fc } from "../../support/property.ts";
+import { HeadParser } from "../../../src/api/http1/head_parser.ts";
 
 const LIMITS: RequestLimits = {
   targetBytesMax: 64,
@@ -424,4 +425,14 @@ Deno.test("a connection begins with small buffers", () => {
   const writer = new ResponseWriter();
   writer.write({ status: 200, headers: {}, body: "" }, { headOnly: false, connection: null });
   assert.ok(reader.space().buffer.byteLength + writer.take().buffer.byteLength <= 4 * 1024);
+});
+
+Deno.test("each request on a connection has its own token", () => {
+  const parser = new HeadParser(LIMITS);
+  for (const token of ["ab", "ab", "ac", "a", "abc", "", "a\xe4", "a\xe4", "ab"]) {
+    const bytes = latin1Bytes(`GET / HTTP/1.0\r\nAuthorization: ${token}\r\n\r\n`);
+    parser.reset();
+    assert.equal(parser.parse(bytes, 0, bytes.length), "done");
+    assert.equal(parser.field(bytes, 0, "authorization"), token);
+  }
 });
