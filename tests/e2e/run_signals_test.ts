@@ -252,6 +252,29 @@ runTest("a parent under a wrapper stops its worker by itself", [], async (t) => 
   await process.line(/stopped/);
 });
 
+const WAITING_WRAPPER = `process.on("SIGTERM", () => {});
+  child_process.spawn("node", ["-e", process.argv[1]], { stdio: "inherit" });`;
+
+for (
+  const [grace, script] of [["3600", 'echo | node -e "$0"'], [
+    "3600",
+    'node -e "$0" < <(sleep 600)',
+  ], ["4", 'node -e "$1" "$0"']] as const
+) {
+  runTest(
+    `SIGTERM reaches the server of ${script}`,
+    [program("bash", "bash", "-c", ":")],
+    async (t) => {
+      const command = ["bash", "-c", `${script}; :`, SERVER, WAITING_WRAPPER];
+      const process = t.keva(["run", "a/", "--grace", grace, "--", ...command]);
+      await process.line(/start/);
+      process.signal("SIGTERM");
+      await process.line(/stopped/);
+      await process.end();
+    },
+  );
+}
+
 runTest("the guard of a program wakes only a few times a second", [], async (t) => {
   const process = t.keva(["run", "a/", "--", "sh", "-c", REPORTER]);
   await process.line(/start/);

@@ -15,6 +15,7 @@ const SIGTERM_BIT = 1 << 14;
  */
 const PATIENCE_SHARE = 1 / 2;
 
+type Processes = ReturnType<typeof processesInProc>;
 type ParentKind = "program" | "script" | "scriptWithTrap";
 
 /** Create this before `program` gets SIGTERM, so that commands which a trap starts are left alone. */
@@ -25,15 +26,20 @@ export class ProgramChildren {
   readonly #graceEndsAt: number;
   /** The descendants that ran before SIGTERM, and what had started each. */
   readonly #startedBy: ReadonlyMap<number, ParentKind>;
-  /** When each process gets SIGTERM, or Infinity once it has. */
+  /** Those of them that were reading the output of another. */
+  readonly #readers: ReadonlySet<number>;
+  /** When each process is to get SIGTERM, and when it has. */
   readonly #dueAt = new Map<number, number>();
+  readonly #sentAt = new Map<number, number>();
 
   constructor(program: number, { tree, graceMs }: { tree: ProcessTree; graceMs: number }) {
     this.#program = program;
     this.#tree = tree;
     this.#graceMs = graceMs;
     this.#graceEndsAt = performance.now() + graceMs;
-    this.#startedBy = new Map(descendantsOf(program, processesInProc()));
+    const all = processesInProc();
+    this.#startedBy = new Map(descendantsOf(program, all));
+    this.#readers = readersAmong(new Set([program, ...this.#startedBy.keys()]), all);
   }
 
   /**
@@ -45,40 +51,63 @@ export class ProgramChildren {
     const [all, now] = [processesInProc(), performance.now()];
     const running = new Set(receivedBy).union(new Map(descendantsOf(this.#program, all)));
     const parents = new Map(all.map(({ pid, parent }) => [pid, parent]));
-    const outputs = new Set([...running].flatMap((pid) => [pipeOf(pid, 1), pipeOf(pid, 2)]));
+    const readers = readersAmong(running, all);
     const isLate = now >= this.#graceEndsAt;
     let neededMs = 0;
     for (const pid of isLate || !running.has(this.#program) ? running : []) {
-      if (pid === this.#program || this.#dueAt.has(pid)) continue;
-      const startedBy = this.#startedBy.get(pid);
-      const isOrphan = !running.has(parents.get(pid) ?? this.#program);
-      // A script with a trap handles SIGTERM only after its foreground command has ended.
-      const holdsUpScript = isLate && startedBy !== undefined && startedBy !== "program";
-      const input = pipeOf(pid, 0);
-      const isReader = input !== undefined && input !== pipeOf(Deno.pid, 0);
-      if (!(isOrphan || holdsUpScript) || (isReader && outputs.has(input))) continue;
-      // A reader has come to the end of its input, and a trap may have forwarded the signal.
-      const mayBeEnding = isReader || (isOrphan && startedBy === "scriptWithTrap");
-      const delayMs = mayBeEnding ? PATIENCE_SHARE * this.#graceMs : 0;
+      if (pid === this.#program || this.#dueAt.has(pid) || readers.has(pid)) continue;
+      const parent = parents.get(pid) ?? this.#program;
+      const delayMs = this.#delayMsOf(pid, { parent: running.has(parent) ? parent : null, isLate });
+      if (delayMs === null) continue;
       this.#dueAt.set(pid, now + delayMs);
       // Newer processes do not count, or one that always starts another would never be killed.
-      if (startedBy !== undefined) neededMs = Math.max(neededMs, delayMs + this.#graceMs);
+      if (this.#startedBy.has(pid)) neededMs = Math.max(neededMs, delayMs + this.#graceMs);
     }
     for (const [pid, dueAt] of this.#dueAt) {
-      if (dueAt > now || !running.has(pid)) continue;
-      this.#dueAt.set(pid, Infinity);
+      if (dueAt > now || this.#sentAt.has(pid) || !running.has(pid)) continue;
+      this.#sentAt.set(pid, now);
       tryOrUndefined(() => Deno.kill(pid, "SIGTERM"));
     }
     return { isRunning: running.size > 0, neededMs };
+  }
+
+  /** How long until `pid` gets SIGTERM, or null if that is still open. An orphan has no `parent`. */
+  #delayMsOf(
+    pid: number,
+    { parent, isLate }: { parent: number | null; isLate: boolean },
+  ): number | null {
+    const [startedBy, patienceMs] = [this.#startedBy.get(pid), PATIENCE_SHARE * this.#graceMs];
+    const hasOwnPipe = ![undefined, pipeOf(Deno.pid, 0)].includes(pipeOf(pid, 0));
+    // A reader has come to the end of its input, and may still be writing it out.
+    const ownMs = (startedBy === undefined ? hasOwnPipe : this.#readers.has(pid)) ? patienceMs : 0;
+    // A trap may have forwarded the signal.
+    if (parent === null) return startedBy === "scriptWithTrap" ? patienceMs : ownMs;
+    if (startedBy === undefined) return null;
+    // A script with a trap handles SIGTERM only after its foreground command has ended.
+    if (isLate && startedBy !== "program") return ownMs;
+    // A wrapper that goes on after its signal may be waiting for this process.
+    const sentAt = this.#sentAt.get(parent) ?? Infinity;
+    return performance.now() >= sentAt + patienceMs ? ownMs : null;
   }
 }
 
 function descendantsOf(
   root: number,
-  all: ReturnType<typeof processesInProc>,
+  all: Processes,
 ): [number, ParentKind][] {
   return all.filter(({ parent, hasEnded }) => parent === root && !hasEnded)
     .flatMap(({ pid }) => [[pid, kindOf(root)], ...descendantsOf(pid, all)]);
+}
+
+/** A process's own children do not count as its writers, because they stop after it. */
+function readersAmong(pids: ReadonlySet<number>, all: Processes): Set<number> {
+  const outputs = [...pids].map((pid) => ({ pid, pipes: [pipeOf(pid, 1), pipeOf(pid, 2)] }));
+  return new Set([...pids].filter((reader) => {
+    const input = pipeOf(reader, 0);
+    if (input === undefined) return false;
+    const own = new Map(descendantsOf(reader, all));
+    return outputs.some(({ pid, pipes }) => pipes.includes(input) && !own.has(pid));
+  }));
 }
 
 /** In bash, a trap for EXIT catches SIGTERM too. */
