@@ -23,10 +23,11 @@ export class Pacer {
   async pause(): Promise<void> {
     const pausedAt = this.#clock.now();
     const workedMs = pausedAt - this.#startedAt - this.#creditMs;
-    if (workedMs < 0) return;
-    await rest(this.#clock, workedMs);
+    // Steps that take no measurable time would never use up the credit.
+    if (workedMs < 0 && pausedAt > this.#startedAt) return;
+    await rest(this.#clock, Math.max(0, workedMs));
     this.#startedAt = this.#clock.now();
-    const unusedMs = (this.#startedAt - pausedAt) / PAUSE_SHARE - workedMs;
+    const unusedMs = (this.#startedAt - pausedAt) / PAUSE_SHARE - Math.max(0, workedMs);
     this.#creditMs = Math.max(0, Math.min(unusedMs, CREDIT_MS_MAX));
   }
 }
