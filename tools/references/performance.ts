@@ -52,15 +52,6 @@ const SMALL: readonly Line[] = [
   { label: "anonymous memory after writes, MiB", row: "100,000 keys, after writes: anonymous MiB" },
   { label: "anonymous memory at rest, MiB", row: "100,000 keys, at rest: anonymous MiB" },
   { label: "idle CPU, ms/s", row: "idle node: CPU ms per s" },
-  // Only the report of 4db1fd6 has the next two rows; delete them with it (#74).
-  {
-    label: "memory, 100,000 keys, single node, MiB",
-    row: "one node, right after 100,000 writes: RSS MiB",
-  },
-  {
-    label: "p99 slowdown with snapshots every 2 s",
-    row: "writes at 1,000/s: p99 with to without snapshots",
-  },
 ];
 
 const ALONE: readonly Line[] = [
@@ -102,9 +93,6 @@ const LARGE: readonly Line[] = [
 /** The unit of a row in the report. The README shows milliseconds as seconds. */
 type Unit = "" | "ms" | "s" | "MiB";
 
-/** Only the report of 4db1fd6 publishes this experiment; delete its headlines with it (#74). */
-const GIB = "overwrites in 1 GiB, three nodes";
-
 /** The rows of the README's table, by their labels there. */
 const HEADLINES: Readonly<Record<string, readonly [row: string, unit: Unit]>> = {
   "durable writes/s, 64 clients": ["writes, 64 clients: per s", ""],
@@ -118,12 +106,10 @@ const HEADLINES: Readonly<Record<string, readonly [row: string, unit: Unit]>> = 
   ],
   "pause after the leader's machine is lost": [FROZEN, "ms"],
   "restart of all nodes with 100,000 keys": [`${RESTART}, 100,000 keys: ms`, "ms"],
-  "restart of all nodes with 1 GiB": [`${GIB}: restart, s`, "s"],
   "restart of a single node with 1 GiB": [`${RESTART}, 1 GiB, one node: ms`, "ms"],
   "memory of an empty node": ["memory per node, no keys: RSS MiB", "MiB"],
   "anonymous memory at rest, 100,000 keys": ["100,000 keys, at rest: anonymous MiB", "MiB"],
   "the same on a single node with 1 GiB": ["1 GiB, one node, at rest: anonymous MiB", "MiB"],
-  "peak memory of a node with 1 GiB": [`${GIB}: peak RSS MiB without file pages`, "MiB"],
 };
 
 const NONE = "–";
@@ -141,10 +127,7 @@ export function performancePages(report: Report, pages: Pages): Pages & { chart:
     run: runOf(report),
     small: tableOf(report, SMALL),
     cluster: tableOf(report, LARGE, sizes("three nodes")),
-    // Only the report of 4db1fd6 has overwrites on one node; delete that case with it (#74).
-    alone: sizes("one node").length > 0
-      ? tableOf(report, LARGE, sizes("one node"))
-      : tableOf(report, ALONE),
+    alone: tableOf(report, ALONE),
   };
   const readme = replaced(
     pages.readme,
