@@ -106,8 +106,13 @@ export class ValueFiles {
     await awaitHealth();
     // A node whose disk was full has applied entries that its log lacks.
     await cluster.clock.until(() => cluster.node(id).state.applied >= applied);
-    const after = await read();
     const { history } = cluster.node(id).state;
+    // A read misses the older changes that the node fetches meanwhile, so it is then repeated.
+    let after, readFrom;
+    do {
+      readFrom = history.floor;
+      after = await read();
+    } while (history.floor < readFrom);
     const isWithinLimits = swarm.historyMs > cluster.clock.now() &&
       limits.historyBytes > 2 * cluster.disk(id).usedBytes;
     const hasReceived = cluster.node(id).metrics().snapshots.received > 0;
