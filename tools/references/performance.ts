@@ -91,7 +91,7 @@ const LARGE: readonly Line[] = [
 ];
 
 /** The unit of a row in the report. The README shows milliseconds as seconds. */
-type Unit = "" | "ms" | "s" | "MiB";
+type Unit = "" | "ms" | "MiB";
 
 /** The rows of the README's table, by their labels there. */
 const HEADLINES: Readonly<Record<string, readonly [row: string, unit: Unit]>> = {
@@ -122,11 +122,11 @@ type Pages = { readonly readme: string; readonly page: string };
 
 /** Replaces the figures, and keeps the other text. */
 export function performancePages(report: Report, pages: Pages): Pages & { chart: string } {
-  const sizes = (nodes: string) => sizesOf(report, nodes);
+  const sizes = sizesOf(report, "three nodes");
   const parts = {
     run: runOf(report),
     small: tableOf(report, SMALL),
-    cluster: tableOf(report, LARGE, sizes("three nodes")),
+    cluster: tableOf(report, LARGE, sizes),
     alone: tableOf(report, ALONE),
   };
   const readme = replaced(
@@ -137,11 +137,9 @@ export function performancePages(report: Report, pages: Pages): Pages & { chart:
   const charted = LARGE.filter(({ inChart }) => inChart);
   const groups = [
     { title: "Small values, three nodes", bars: barsOf(report, SMALL, "") },
-    ...["three nodes", "one node"].flatMap((nodes) =>
-      sizes(nodes).slice(-1).map(({ title, prefix }) => (
-        { title: `${title} in values of 4 KiB, ${nodes}`, bars: barsOf(report, charted, prefix) }
-      ))
-    ),
+    ...sizes.slice(-1).map(({ title, prefix }) => (
+      { title: `${title} in values of 4 KiB, three nodes`, bars: barsOf(report, charted, prefix) }
+    )),
     { title: "Much data, one node", bars: barsOf(report, ALONE, "") },
   ].filter(({ bars }) => bars.length > 0);
   return { readme, page: withParts(pages.page, parts), chart: chart(groups) };
@@ -262,7 +260,6 @@ function figure(row: Comparison | undefined, target: string): string {
 function headline(row: Comparison | undefined, target: string, unit: Unit): string {
   const value = median(row, target);
   if (Number.isNaN(value)) return NONE;
-  const seconds = unit === "ms" ? value / 1000 : value;
-  if (unit === "ms" || unit === "s") return `${Number(seconds.toPrecision(2))} s`;
+  if (unit === "ms") return `${Number((value / 1000).toPrecision(2))} s`;
   return `${Math.round(Number(value.toPrecision(3))).toLocaleString("en")} ${unit}`.trim();
 }
