@@ -73,7 +73,7 @@ export class ItemSlotTable {
     this.#firstFree = slot;
   }
 
-  /** Sets all that is not about the key, and clears the lifetime. */
+  /** Sets the value's place, the revisions and the version, and clears the lifetime. */
   fill(slot: Slot, stored: StoredItem): void {
     const page = this.#pages[slot >>> PAGE_SHIFT] as Uint32Array;
     const at = (slot & PAGE_MASK) * WORDS;

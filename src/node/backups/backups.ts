@@ -149,9 +149,10 @@ export class Backups {
 
   tick(): void {
     const now = this.#context.clock.now();
-    const { hasMoved } = this.#missing;
+    const hadMoved = this.#missing.hasMoved;
     this.continuous?.tick();
-    if (this.#missing.hasMoved && !hasMoved) this.#lookAt = now;
+    // A new location needs its first backup at once, because no changes are saved until then.
+    if (this.#missing.hasMoved && !hadMoved) this.#lookAt = now;
     if (this.#closeAt !== undefined || this.#isLooking || now < this.#lookAt) return;
     this.#lookAt = now + LOOK_INTERVAL_MS;
     this.#isLooking = true;

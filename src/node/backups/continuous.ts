@@ -162,7 +162,7 @@ export class ContinuousBackup {
     return writer;
   }
 
-  /** A successor with another location cannot save the rest of this term here, so this node does. */
+  /** Drops the writer. If the successor has another backup location, the writer saves once more. */
   #endTerm(successor: NodeId): void {
     const { backupId, locationOf, plan: { store } } = this.#options;
     const leading = this.#leading;

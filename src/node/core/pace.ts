@@ -5,7 +5,7 @@ import { type Clock, sleep } from "../../base/mod.ts";
 const PAUSE_SHARE = 3;
 /** Pauses grow with the duration of a step. This cap lets work finish on a very slow disk too. */
 const PAUSE_MS_MAX = 100;
-/** On a busy node a pause lasts until the next turn. The work makes up for at most this much. */
+/** Pauses overrun on a busy node. The work may then run this much longer before its next pause. */
 const CREDIT_MS_MAX = 3;
 
 export class Pacer {

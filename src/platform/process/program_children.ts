@@ -10,8 +10,8 @@ import { processesInProc, type ProcessTree } from "./process_family.ts";
 const SHELL = /\/((ba|da|a|k|z)?sh|busybox)$/;
 const SIGTERM_BIT = 1 << 14;
 /**
- * A process that may be ending by itself gets SIGTERM after this share of the grace period. If it
- * was not, it has the rest before a service manager with the same timeout kills it.
+ * A process that may be ending by itself gets SIGTERM after this share of the grace period. That
+ * leaves it time to shut down before a service manager with the same timeout kills it.
  */
 const PATIENCE_SHARE = 1 / 2;
 
@@ -28,7 +28,7 @@ export class ProgramChildren {
   readonly #startedBy: ReadonlyMap<number, ParentKind>;
   /** Those of them that were reading the output of another. */
   readonly #readers: ReadonlySet<number>;
-  /** When each process is to get SIGTERM, and when it has. */
+  /** When each process is to get SIGTERM, and when it got it. */
   readonly #dueAt = new Map<number, number>();
   readonly #sentAt = new Map<number, number>();
 
@@ -71,7 +71,7 @@ export class ProgramChildren {
     return { isRunning: running.size > 0, neededMs };
   }
 
-  /** How long until `pid` gets SIGTERM, or null if that is still open. An orphan has no `parent`. */
+  /** How long until `pid` gets SIGTERM, or null if not yet decided. An orphan has no `parent`. */
   #delayMsOf(
     pid: number,
     { parent, isLate }: { parent: number | null; isLate: boolean },
