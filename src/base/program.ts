@@ -36,6 +36,8 @@ export type GuardedProgram = {
   passOn(name: SignalName): void;
   /** The signal that has ended the program, if any. */
   readonly endedBy?: string | undefined;
+  /** The processes that `stop` had to kill, each as "node (pid 7)". */
+  readonly killed?: readonly string[];
   /**
    * Sends SIGTERM, then SIGKILL after `graceMs` or at the deadline. Resolves when nothing runs but
    * processes that refuse signals.

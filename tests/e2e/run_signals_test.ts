@@ -233,6 +233,41 @@ for (const [shell, trap, rest] of SCRIPTS) {
   });
 }
 
+for (const rest of ["", "& wait"]) {
+  runTest(`a trap that only cleans up does not delay SIGTERM: server ${rest}`, [
+    program("bash", "bash", "-c", ":"),
+  ], async (t, directory) => {
+    const script =
+      `# Nothing here would stop it.\ntrap 'echo cleanup' EXIT\nnode -e "$1" ${rest}\n`;
+    Deno.writeTextFileSync(`${directory}/main.sh`, script);
+    const command = ["bash", "main.sh", SERVER];
+    const process = t.keva(["run", "a/", "--restart", "--grace", "3600", "--", ...command]);
+    await process.line(/start 1/);
+    await t.client.put("a/A", "2");
+    await process.line(/start 2/);
+    process.signal("SIGTERM");
+    await process.end();
+    assert.deepEqual(process.text.match(/stopped \d/g), ["stopped 1", "stopped 2"]);
+    assert.doesNotMatch(process.text, /killed/);
+  });
+}
+
+runTest("keva run names each process that it has to kill", [], async (t) => {
+  const script = `(trap '' TERM; exec sh -c 'echo start $A $$; exec sleep 600'); :`;
+  const process = t.keva(["run", "a/", "--restart", "--grace", "0.5", "--", "sh", "-c", script]);
+  const [, first] = await process.line(/start 1 (\d+)/);
+  await t.client.put("a/A", "2");
+  const [, second] = await process.line(/start 2 (\d+)/);
+  process.signal("SIGTERM");
+  await process.end();
+  assert.deepEqual(
+    process.text.match(/killed .*; raise --grace/g),
+    [first, second].map((pid) =>
+      `killed sleep (pid ${pid}), which did not end within 0.5 s of SIGTERM; raise --grace`
+    ),
+  );
+});
+
 runTest("a script keeps its logger until its cleanup is over", [
   program("bash", "bash", "-c", ":"),
 ], async (t) => {

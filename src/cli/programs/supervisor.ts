@@ -34,6 +34,7 @@ type Run = {
   readonly program: GuardedProgram;
   readonly exit: Promise<number>;
   isStopping?: boolean;
+  stopped?: Promise<void>;
   /** It has got a signal that may end it, so its end is no failure of its variables. */
   isInterrupted?: boolean;
 };
@@ -70,7 +71,7 @@ export class Supervisor {
     } finally {
       this.#ending.abort();
       this.#comeback?.cancel();
-      await Promise.all([registration?.end(), this.#run?.program.stop()]);
+      await Promise.all([registration?.end(), this.#run && this.#stopProcesses(this.#run)]);
       stopListening();
     }
   }
@@ -95,7 +96,7 @@ export class Supervisor {
     this.#ending.signal.throwIfAborted();
     const run = this.#run as Run;
     run.isStopping = true;
-    await run.program.stop();
+    await this.#stopProcesses(run);
     const survivors = await run.program.signal("SIGKILL");
     if (survivors.length > 0) {
       warn(this.#context, `cannot stop pid ${survivors.join(", ")} of another user; waiting`);
@@ -105,6 +106,18 @@ export class Supervisor {
     if (this.#comeback) this.#ending.abort();
     this.#ending.signal.throwIfAborted();
     this.#run = undefined;
+  }
+
+  #stopProcesses(run: Run): Promise<void> {
+    return run.stopped ??= run.program.stop().then(() => {
+      const { killed = [] } = run.program;
+      if (killed.length === 0) return;
+      warn(
+        this.#context,
+        `killed ${killed.join(", ")}, which did not end within ${this.#options.graceMs / 1000} s` +
+          " of SIGTERM; raise --grace if the program needs longer to shut down",
+      );
+    });
   }
 
   async #spawn(variables: Variables): Promise<Run> {

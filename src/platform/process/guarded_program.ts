@@ -97,6 +97,7 @@ type ProgramOptions = {
 };
 
 class Program implements GuardedProgram {
+  killed: readonly string[] = [];
   readonly #options: ProgramOptions;
   readonly #guard: Deno.ChildProcess;
   readonly #orders: WritableStreamDefaultWriter<Uint8Array>;
@@ -196,8 +197,8 @@ class Program implements GuardedProgram {
       this.#tellGuard(true);
       if (this.#options.stopsChildren) await this.#stopInOrder();
       const leftMs = () => this.#deadline.leftMs;
-      if (this.#terminated === "all") await this.#processes.endWithin(leftMs);
-      else await this.#processes.terminate(leftMs);
+      if (this.#terminated === "all") this.killed = await this.#processes.endWithin(leftMs);
+      else this.killed = await this.#processes.terminate(leftMs);
     }
     await this.#options.witness?.close();
     // Kill the guard process: if its input just ended, it would signal a possibly reused pid.

@@ -37,12 +37,16 @@ export class ProcessTree {
   }
 
   /** Sends SIGTERM and waits for the end of all processes, with SIGKILL once `leftMs` returns 0. */
-  async terminate(leftMs: () => number): Promise<void> {
-    await Promise.all([this.signal("SIGTERM"), this.endWithin(leftMs)]);
+  async terminate(leftMs: () => number): Promise<string[]> {
+    const [, killed] = await Promise.all([this.signal("SIGTERM"), this.endWithin(leftMs)]);
+    return killed;
   }
 
-  /** Waits until all processes have ended, and sends SIGKILL once `leftMs` returns 0. */
-  async endWithin(leftMs: () => number): Promise<void> {
+  /**
+   * Waits until all processes have ended, and sends SIGKILL once `leftMs` returns 0. Returns the
+   * names of those that were last seen running before that.
+   */
+  async endWithin(leftMs: () => number): Promise<string[]> {
     // A timer sends SIGKILL, because looking for the processes can take long on a busy machine.
     let isOver = false;
     const timer = setInterval(() => {
@@ -50,18 +54,25 @@ export class ProcessTree {
       isOver = true;
       send(-this.#leader, "SIGKILL");
     }, POLL_MS);
-    while (!isOver && await this.#isRunning()) await pause();
+    let running: string[] = [];
+    while (!isOver) {
+      const { receivedBy, refusedBy } = await this.signal(0);
+      running = receivedBy.map(nameOf);
+      if (receivedBy.length + refusedBy.length === 0) break;
+      await pause();
+    }
     clearInterval(timer);
     const endsAt = performance.now() + KILLED_TIMEOUT_MS;
     while ((await this.signal("SIGKILL")).receivedBy.length > 0 && performance.now() < endsAt) {
       await pause();
     }
+    return running;
   }
+}
 
-  async #isRunning(): Promise<boolean> {
-    const { receivedBy, refusedBy } = await this.signal(0);
-    return receivedBy.length > 0 || refusedBy.length > 0;
-  }
+function nameOf(pid: number): string {
+  const name = tryOrUndefined(() => Deno.readTextFileSync(`/proc/${pid}/comm`).trim());
+  return name ? `${name} (pid ${pid})` : `pid ${pid}`;
 }
 
 /** Whether signals to the group of this process miss `pid`. Only Linux tells. */

@@ -6,9 +6,8 @@
 
 import { tryOrUndefined } from "../calls.ts";
 import { processesInProc, type ProcessTree } from "./process_family.ts";
+import { kindOf, type ProcessKind } from "./shell_scripts.ts";
 
-const SHELL = /\/((ba|da|a|k|z)?sh|busybox)$/;
-const SIGTERM_BIT = 1 << 14;
 /**
  * A process that may be ending by itself gets SIGTERM after this share of the grace period. That
  * leaves it time to shut down before a service manager with the same timeout kills it.
@@ -16,7 +15,6 @@ const SIGTERM_BIT = 1 << 14;
 const PATIENCE_SHARE = 1 / 2;
 
 type Processes = ReturnType<typeof processesInProc>;
-type ParentKind = "program" | "script" | "scriptWithTrap";
 
 /** Create this before `program` gets SIGTERM, so that commands which a trap starts are left alone. */
 export class ProgramChildren {
@@ -25,7 +23,7 @@ export class ProgramChildren {
   readonly #graceMs: number;
   readonly #graceEndsAt: number;
   /** The descendants that ran before SIGTERM, and what had started each. */
-  readonly #startedBy: ReadonlyMap<number, ParentKind>;
+  readonly #startedBy: ReadonlyMap<number, ProcessKind>;
   /** Those of them that were reading the output of another. */
   readonly #readers: ReadonlySet<number>;
   /** When each process is to get SIGTERM, and when it got it. */
@@ -38,7 +36,9 @@ export class ProgramChildren {
     this.#graceMs = graceMs;
     this.#graceEndsAt = performance.now() + graceMs;
     const all = processesInProc();
-    this.#startedBy = new Map(descendantsOf(program, all));
+    this.#startedBy = new Map(
+      descendantsOf(program, all).map(({ pid, parent }) => [pid, kindOf(parent)]),
+    );
     this.#readers = readersAmong(new Set([program, ...this.#startedBy.keys()]), all);
   }
 
@@ -49,7 +49,7 @@ export class ProgramChildren {
   async advance(): Promise<{ isRunning: boolean; neededMs: number }> {
     const { receivedBy } = await this.#tree.signal(0);
     const [all, now] = [processesInProc(), performance.now()];
-    const running = new Set(receivedBy).union(new Map(descendantsOf(this.#program, all)));
+    const running = new Set(receivedBy).union(pidsBelow(this.#program, all));
     const parents = new Map(all.map(({ pid, parent }) => [pid, parent]));
     const readers = readersAmong(running, all);
     const isLate = now >= this.#graceEndsAt;
@@ -81,7 +81,7 @@ export class ProgramChildren {
     // A reader has come to the end of its input, and may still be writing it out.
     const ownMs = (startedBy === undefined ? hasOwnPipe : this.#readers.has(pid)) ? patienceMs : 0;
     // A trap may have forwarded the signal.
-    if (parent === null) return startedBy === "scriptWithTrap" ? patienceMs : ownMs;
+    if (parent === null) return startedBy === "stoppingScript" ? patienceMs : ownMs;
     if (startedBy === undefined) return null;
     // A script with a trap handles SIGTERM only after its foreground command has ended.
     if (isLate && startedBy !== "program") return ownMs;
@@ -91,12 +91,13 @@ export class ProgramChildren {
   }
 }
 
-function descendantsOf(
-  root: number,
-  all: Processes,
-): [number, ParentKind][] {
+function descendantsOf(root: number, all: Processes): Processes {
   return all.filter(({ parent, hasEnded }) => parent === root && !hasEnded)
-    .flatMap(({ pid }) => [[pid, kindOf(root)], ...descendantsOf(pid, all)]);
+    .flatMap((child) => [child, ...descendantsOf(child.pid, all)]);
+}
+
+function pidsBelow(root: number, all: Processes): Set<number> {
+  return new Set(descendantsOf(root, all).map(({ pid }) => pid));
 }
 
 /** A process's own children do not count as its writers, because they stop after it. */
@@ -105,24 +106,12 @@ function readersAmong(pids: ReadonlySet<number>, all: Processes): Set<number> {
   return new Set([...pids].filter((reader) => {
     const input = pipeOf(reader, 0);
     if (input === undefined) return false;
-    const own = new Map(descendantsOf(reader, all));
+    const own = pidsBelow(reader, all);
     return outputs.some(({ pid, pipes }) => pipes.includes(input) && !own.has(pid));
   }));
 }
 
-/** In bash, a trap for EXIT catches SIGTERM too. */
-function kindOf(pid: number): ParentKind {
-  if (!SHELL.test(linkOf(pid, "exe"))) return "program";
-  const status = tryOrUndefined(() => Deno.readTextFileSync(`/proc/${pid}/status`)) ?? "";
-  const caught = parseInt(/^SigCgt:.*(\w{4})$/m.exec(status)?.[1] ?? "0", 16);
-  return caught & SIGTERM_BIT ? "scriptWithTrap" : "script";
-}
-
 function pipeOf(pid: number, descriptor: number): string | undefined {
-  const target = linkOf(pid, `fd/${descriptor}`);
-  return target.startsWith("pipe:") ? target : undefined;
-}
-
-function linkOf(pid: number, name: string): string {
-  return tryOrUndefined(() => Deno.readLinkSync(`/proc/${pid}/${name}`)) ?? "";
+  const target = tryOrUndefined(() => Deno.readLinkSync(`/proc/${pid}/fd/${descriptor}`));
+  return target?.startsWith("pipe:") ? target : undefined;
 }

@@ -1,0 +1,51 @@
+/** Tells from /proc whether a process is a shell script, and whether it stops its own commands. */
+
+import { tryOrUndefined } from "../calls.ts";
+
+const SHELL = /\/((ba|da|a|k|z)?sh|busybox)$/;
+const SIGTERM_BIT = 1 << 14;
+/** The words with which scripts stop a command, as in `kill $!` or `nginx -s quit`. */
+const STOPPING_WORD = /\b(p?kill(all)?|stop|quit|shutdown)\b/i;
+const COMMAND_OPTION = /^-[a-z]*c[a-z]*$/;
+const COMMENT_LINE = /^\s*#.*/gm;
+/** Shells keep their script open under a descriptor from this one on. */
+const SCRIPT_DESCRIPTOR_MIN = 10;
+const SCRIPT_BYTES_MAX = 1 << 20;
+
+export type ProcessKind = "program" | "script" | "stoppingScript";
+
+/**
+ * The kernel does not tell who has sent a signal to whom, and in bash even a trap that only removes
+ * a file at EXIT catches SIGTERM. So the text of the script decides whether a trap may pass it on.
+ */
+export function kindOf(pid: number): ProcessKind {
+  if (!SHELL.test(tryOrUndefined(() => Deno.readLinkSync(`/proc/${pid}/exe`)) ?? "")) {
+    return "program";
+  }
+  const caught = parseInt(/^SigCgt:.*(\w{4})$/m.exec(read(`/proc/${pid}/status`))?.[1] ?? "0", 16);
+  if (!(caught & SIGTERM_BIT)) return "script";
+  const text = textOf(pid)?.replace(COMMENT_LINE, "");
+  return text === undefined || STOPPING_WORD.test(text) ? "stoppingScript" : "script";
+}
+
+/** Undefined if the script cannot be read again, as when it has come through a pipe. */
+function textOf(pid: number): string | undefined {
+  const words = read(`/proc/${pid}/cmdline`).split("\0");
+  const inline = words.some((word) => COMMAND_OPTION.test(word)) ? words : [];
+  const texts = [...inline, ...scriptFilesOf(pid).map(read)];
+  return texts.length === 0 ? undefined : texts.join("\n");
+}
+
+function scriptFilesOf(pid: number): string[] {
+  const entries = tryOrUndefined(() => [...Deno.readDirSync(`/proc/${pid}/fd`)]) ?? [];
+  return entries.filter(({ name }) => Number(name) >= SCRIPT_DESCRIPTOR_MIN)
+    .map(({ name }) => `/proc/${pid}/fd/${name}`)
+    .filter((path) => {
+      const file = tryOrUndefined(() => Deno.statSync(path));
+      return file?.isFile === true && file.size <= SCRIPT_BYTES_MAX;
+    });
+}
+
+function read(path: string): string {
+  return tryOrUndefined(() => Deno.readTextFileSync(path)) ?? "";
+}
