@@ -34,6 +34,11 @@ export type GuardedProgram = {
   signal(name: SignalName | "SIGKILL"): Promise<readonly number[]>;
   /** Passes on a signal that this process has got, unless the program has got it too. */
   passOn(name: SignalName): void;
+  /**
+   * Whether the program itself has sent a signal that this process has got. In a terminal both are
+   * in one process group, which a script signals with `kill 0`.
+   */
+  hasSent?(name: SignalName): Promise<boolean> | false;
   /** The signal that has ended the program, if any. */
   readonly endedBy?: string | undefined;
   /** The processes that `stop` had to kill, each as "node (pid 7)". */

@@ -66,6 +66,18 @@ runTest(
   },
 );
 
+runTest("the key is gone while the program stops for a restart", [], async (t, directory) => {
+  const flags = ["--restart", "--register", "me=x", "--grace", "600"];
+  const script = `trap : TERM; echo start $A; [ $A = 2 ] && exec sleep 600; ${WAIT}`;
+  const process = t.keva(["run", "a/", ...flags, "--", "sh", "-c", script]);
+  await process.line(/start 1/);
+  await t.client.put("a/A", "2");
+  await until("the key goes", async () => await t.client.get("me") === null);
+  Deno.writeTextFileSync(`${directory}/over`, "");
+  await process.line(/start 2/);
+  await until("the key is back", async () => await t.client.get("me") !== null);
+});
+
 runTest("a program that goes on after SIGINT is registered again", [], async (t) => {
   const process = t.keva(["run", "--register", "me=x", "--grace", "1", "--", "sh", "-c", REPORTER]);
   await process.line(/start/);
@@ -237,8 +249,8 @@ for (const rest of ["", "& wait"]) {
   runTest(`a trap that only cleans up does not delay SIGTERM: server ${rest}`, [
     program("bash", "bash", "-c", ":"),
   ], async (t, directory) => {
-    const script =
-      `# Nothing here would stop it.\ntrap 'echo cleanup' EXIT\nnode -e "$1" ${rest}\n`;
+    const script = `# Nothing here would stop it.\ntrap 'echo cleanup' EXIT\n` +
+      `echo 'Press Ctrl-C to stop'\nnode -e "$1" -- --shutdown-timeout ${rest}\n`;
     Deno.writeTextFileSync(`${directory}/main.sh`, script);
     const command = ["bash", "main.sh", SERVER];
     const process = t.keva(["run", "a/", "--restart", "--grace", "3600", "--", ...command]);
@@ -252,6 +264,66 @@ for (const rest of ["", "& wait"]) {
   });
 }
 
+/** It takes a moment to stop, and ends at once if it gets another signal meanwhile. */
+const DRAINER = `let isStopping = false;
+for (const name of ["SIGINT", "SIGTERM"]) process.on(name, () => {
+  if (isStopping) process.exit(console.log("forced"));
+  isStopping = true;
+  setTimeout(() => process.exit(console.log("stopped")), 1_500);
+});
+console.log("start", process.env.A);
+setTimeout(() => {}, 600_000);`;
+const NESTED = `bash -c 'node drainer.js; :' & wait`;
+const FORWARDING = `serve() { node drainer.js & p=$!; trap 'kill $p' TERM; wait; }`;
+
+for (
+  const [name, script, ending] of [
+    ["Ctrl-C ends the script first", "node drainer.js & wait", "SIGINT"],
+    [
+      "the script ends by itself",
+      `trap 'kill $(jobs -p)' EXIT; node drainer.js & sleep 3; ${WAIT}`,
+      null,
+    ],
+    ["a trap signals the group", `trap 'trap "" TERM; kill 0' EXIT; ${NESTED}`, "SIGTERM"],
+    [
+      "a sourced function forwards",
+      ". ./lib.sh; trap pass TERM; node drainer.js & wait",
+      "SIGTERM",
+    ],
+    ["a subshell forwards", `${FORWARDING}; serve & trap 'kill $!' TERM; wait`, "SIGTERM"],
+  ] as const
+) {
+  runTest(`a server gets only one signal if ${name}`, [
+    program("bash", "bash", "-c", ":"),
+  ], async (t, directory) => {
+    const files = { "drainer.js": DRAINER, "lib.sh": "pass() { kill $!; }", "main.sh": script };
+    for (const [file, text] of Object.entries(files)) {
+      Deno.writeTextFileSync(`${directory}/${file}`, text);
+    }
+    const process = t.keva(["run", "a/", "--grace", "3600", "--", "bash", "main.sh", "-c", "x"]);
+    await process.line(/start/);
+    if (ending === null) Deno.writeTextFileSync(`${directory}/over`, "");
+    else process.signal(ending);
+    await process.end();
+    assert.deepEqual(process.text.match(/stopped|forced/g), ["stopped"]);
+  });
+}
+
+runTest("in a terminal, a script that signals its group is restarted", [
+  SCRIPT,
+], async (t, directory) => {
+  Deno.writeTextFileSync(`${directory}/drainer.js`, DRAINER);
+  const script = `trap 'trap "" TERM; kill 0' EXIT; node drainer.js & wait`;
+  Deno.writeTextFileSync(`${directory}/main.sh`, script);
+  const process = t.under("bash", (words) => {
+    const command = `exec ${words.join(" ")} --restart -- bash main.sh`;
+    return ["-c", `exec script -qfc '${command}' /dev/null < <(tail -f --pid $$ /dev/null)`];
+  });
+  await process.line(/start 1/);
+  await t.client.put("a/A", "2");
+  await process.line(/start 2/);
+});
+
 runTest("keva run names each process that it has to kill", [], async (t) => {
   const script = `(trap '' TERM; exec sh -c 'echo start $A $$; exec sleep 600'); :`;
   const process = t.keva(["run", "a/", "--restart", "--grace", "0.5", "--", "sh", "-c", script]);
@@ -261,9 +333,9 @@ runTest("keva run names each process that it has to kill", [], async (t) => {
   process.signal("SIGTERM");
   await process.end();
   assert.deepEqual(
-    process.text.match(/killed .*; raise --grace/g),
+    process.text.match(/killed .* of --grace/g),
     [first, second].map((pid) =>
-      `killed sleep (pid ${pid}), which did not end within 0.5 s of SIGTERM; raise --grace`
+      `killed sleep (pid ${pid}), because the program had not shut down within the 0.5 s of --grace`
     ),
   );
 });

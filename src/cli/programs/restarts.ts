@@ -20,18 +20,22 @@ type Options = {
   readonly supervisor: Supervisor;
   readonly environment: KeyEnvironment;
   readonly first: Reading;
+  readonly registration: Registration | undefined;
   readonly signal: AbortSignal;
 };
 
 export async function restartAtOnce(
   context: Context,
-  { supervisor, environment, first, signal }: Options,
+  { supervisor, environment, registration, first, signal }: Options,
 ): Promise<never> {
   for (let good = first;;) {
     environment.accept(good);
     await supervisor.start(good.variables);
+    if (good !== first) await registration?.resume(signal);
     const next = await environment.changedFrom(good, signal);
     printRestart(context, { good, next });
+    // Callers must not be sent to a program that is stopping, but an outage must not delay the stop.
+    void registration?.end();
     await supervisor.stop();
     good = next;
   }
@@ -39,7 +43,6 @@ export async function restartAtOnce(
 
 type TurnOptions = Options & {
   readonly group: RestartGroup;
-  readonly registration: Registration | undefined;
   readonly check: Readiness;
 };
 

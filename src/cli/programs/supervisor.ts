@@ -114,8 +114,8 @@ export class Supervisor {
       if (killed.length === 0) return;
       warn(
         this.#context,
-        `killed ${killed.join(", ")}, which did not end within ${this.#options.graceMs / 1000} s` +
-          " of SIGTERM; raise --grace if the program needs longer to shut down",
+        `killed ${killed.join(", ")}, because the program had not shut down within the ` +
+          `${this.#options.graceMs / 1000} s of --grace; raise that if it needs longer`,
       );
     });
   }
@@ -147,6 +147,13 @@ export class Supervisor {
   }
 
   #signalled(name: SignalName): void {
+    // A script that stops its process group for a restart does not mean to end this process.
+    const isOwn = name === "SIGTERM" && this.#run?.isStopping && this.#run.program.hasSent?.(name);
+    if (isOwn) void isOwn.then((is) => is || this.#handle(name));
+    else this.#handle(name);
+  }
+
+  #handle(name: SignalName): void {
     if (name === "SIGHUP" && this.#context.ignoresHangUp) return;
     const run = this.#run;
     // Without a terminal it asks for a reload, which the restart does anyway.

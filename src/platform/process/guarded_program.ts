@@ -26,6 +26,7 @@ import {
   newMark,
   ProcessTree,
 } from "./process_family.ts";
+import { kindOf, type ProcessKind } from "./shell_scripts.ts";
 import { SignalWitness } from "./signal_witness.ts";
 import { ProgramChildren } from "./program_children.ts";
 
@@ -34,6 +35,7 @@ const POLL_MS = 20;
 /** Timers stand still while the machine is suspended, so the guard also looks at the clock. */
 const GUARD_POLL_MS = 200;
 const SEARCH_MS = 500;
+const LOOK_MS_MAX = 2_000;
 /**
  * The guard delays its SIGTERM by this share of the grace period, so that the parent can send it
  * first and the program does not get two.
@@ -109,7 +111,12 @@ class Program implements GuardedProgram {
   #stopped: Promise<void> | undefined;
   #status: Deno.CommandStatus | undefined;
   #children: ProgramChildren | undefined;
-  #passing: Promise<void> | undefined;
+  #passing: Promise<unknown> | undefined;
+  /** What the main process was when it was last seen, as that cannot be asked after its end. */
+  #kind: ProcessKind = "script";
+  #looking: ReturnType<typeof setTimeout> | undefined;
+  /** When all its processes last got a signal that asks them to end. */
+  #interruptedAt = -Infinity;
   /** Which of its processes have got SIGTERM. */
   #terminated: "main" | "all" | undefined;
 
@@ -133,11 +140,22 @@ class Program implements GuardedProgram {
       const processes = this.#processes = processesOf(child.pid, this.#options);
       // A process that overwrites its variables can be found only while its parent runs.
       if (mark) this.#searching = setInterval(() => void processes.signal(0), SEARCH_MS);
+      if (this.#options.stopsChildren) this.#lookAtMain(POLL_MS);
       this.#tellGuard(false);
       return ok(child.status.then((status) => (this.#status = status).code));
     } catch (error) {
       return err(programFailureOf(error));
     }
+  }
+
+  /** A script may set its trap at any time, or replace itself by a program. */
+  #lookAtMain(afterMs: number): void {
+    this.#looking = setTimeout(() => {
+      const kind = kindOf(this.#pid as number);
+      if (kind === undefined) return;
+      this.#kind = kind;
+      if (kind !== "program") this.#lookAtMain(Math.min(2 * afterMs, LOOK_MS_MAX));
+    }, afterMs);
   }
 
   setDeadline(afterMs: number): void {
@@ -159,9 +177,18 @@ class Program implements GuardedProgram {
     this.#passing = this.#passOn(name);
   }
 
+  hasSent(name: SignalName): Promise<boolean> | false {
+    const { witness, mark } = this.#options;
+    if (mark === undefined || witness === undefined || this.#kind !== "stoppingScript") {
+      return false;
+    }
+    return this.#passing = witness.sees(name);
+  }
+
   async #passOn(name: SignalName): Promise<void> {
     const { witness, mark } = this.#options;
     const [isForAll, sharesTerminal] = [TERMINAL_SIGNALS.includes(name), mark !== undefined];
+    if (name === "SIGINT" || name === "SIGQUIT") this.#interruptedAt = performance.now();
     const isApart = sharesTerminal && hasLeftGroup(this.#pid as number);
     const hasGotIt = !isApart && (await witness?.sees(name) ?? (sharesTerminal && isForAll));
     if (name === "SIGTERM") this.#terminated ??= hasGotIt ? "all" : "main";
@@ -175,7 +202,11 @@ class Program implements GuardedProgram {
   #beginGrace(): ProgramChildren {
     if (this.#children !== undefined) return this.#children;
     const [tree, { graceMs }] = [this.#processes as ProcessTree, this.#options];
-    const children = new ProgramChildren(this.#pid as number, { tree, graceMs });
+    const kind = kindOf(this.#pid as number);
+    this.#kind = kind ?? this.#kind;
+    const mayBeStopping = performance.now() < this.#interruptedAt + graceMs ||
+      (kind === undefined && this.#kind === "stoppingScript");
+    const children = new ProgramChildren(this.#pid as number, { tree, graceMs, mayBeStopping });
     clearInterval(this.#searching);
     if (!this.#stopped) this.#searching = setInterval(() => void children.advance(), SEARCH_MS);
     return this.#children = children;
@@ -192,6 +223,7 @@ class Program implements GuardedProgram {
 
   async #stop(): Promise<void> {
     clearInterval(this.#searching);
+    clearTimeout(this.#looking);
     if (this.#processes !== undefined) {
       this.#deadline = new Countdown(Math.min(this.#deadline.leftMs, this.#options.graceMs));
       this.#tellGuard(true);
@@ -200,6 +232,7 @@ class Program implements GuardedProgram {
       if (this.#terminated === "all") this.killed = await this.#processes.endWithin(leftMs);
       else this.killed = await this.#processes.terminate(leftMs);
     }
+    await this.#passing;
     await this.#options.witness?.close();
     // Kill the guard process: if its input just ended, it would signal a possibly reused pid.
     await Promise.try(() => this.#guard.kill("SIGKILL")).catch(() => {});
@@ -212,6 +245,7 @@ class Program implements GuardedProgram {
     await this.#processes?.signal(0);
     // The signal that has ended the program may not have been handled here yet.
     if (this.endedBy === "SIGTERM" && !this.#passing) this.passOn("SIGTERM");
+    if (this.endedBy === "SIGINT") this.#interruptedAt = performance.now();
     await this.#passing;
     if (this.#terminated === "all") return;
     const children = this.#beginGrace();

@@ -16,6 +16,13 @@ const PATIENCE_SHARE = 1 / 2;
 
 type Processes = ReturnType<typeof processesInProc>;
 
+type Options = {
+  readonly tree: ProcessTree;
+  readonly graceMs: number;
+  /** Whether a terminal or the program may have told all processes to stop already. */
+  readonly mayBeStopping: boolean;
+};
+
 /** Create this before `program` gets SIGTERM, so that commands which a trap starts are left alone. */
 export class ProgramChildren {
   readonly #program: number;
@@ -24,21 +31,31 @@ export class ProgramChildren {
   readonly #graceEndsAt: number;
   /** The descendants that ran before SIGTERM, and what had started each. */
   readonly #startedBy: ReadonlyMap<number, ProcessKind>;
+  /** Those of them that a script above them may stop. */
+  readonly #stoppedByScript: ReadonlySet<number>;
+  readonly #mayBeStopping: boolean;
   /** Those of them that were reading the output of another. */
   readonly #readers: ReadonlySet<number>;
   /** When each process is to get SIGTERM, and when it got it. */
   readonly #dueAt = new Map<number, number>();
   readonly #sentAt = new Map<number, number>();
 
-  constructor(program: number, { tree, graceMs }: { tree: ProcessTree; graceMs: number }) {
+  constructor(program: number, { tree, graceMs, mayBeStopping }: Options) {
+    this.#mayBeStopping = mayBeStopping;
     this.#program = program;
     this.#tree = tree;
     this.#graceMs = graceMs;
     this.#graceEndsAt = performance.now() + graceMs;
     const all = processesInProc();
+    const descendants = descendantsOf(program, all);
     this.#startedBy = new Map(
-      descendantsOf(program, all).map(({ pid, parent }) => [pid, kindOf(parent)]),
+      descendants.map(({ pid, parent }) => [pid, kindOf(parent) ?? "program"]),
     );
+    // Parents are listed before their children.
+    const stopped = this.#stoppedByScript = new Set<number>();
+    for (const { pid, parent } of descendants) {
+      if (stopped.has(parent) || this.#startedBy.get(pid) === "stoppingScript") stopped.add(pid);
+    }
     this.#readers = readersAmong(new Set([program, ...this.#startedBy.keys()]), all);
   }
 
@@ -80,8 +97,9 @@ export class ProgramChildren {
     const hasOwnPipe = ![undefined, pipeOf(Deno.pid, 0)].includes(pipeOf(pid, 0));
     // A reader has come to the end of its input, and may still be writing it out.
     const ownMs = (startedBy === undefined ? hasOwnPipe : this.#readers.has(pid)) ? patienceMs : 0;
-    // A trap may have forwarded the signal.
-    if (parent === null) return startedBy === "stoppingScript" ? patienceMs : ownMs;
+    // Many programs take a second signal as the order to end at once.
+    const mayBeStopping = this.#mayBeStopping || this.#stoppedByScript.has(pid);
+    if (parent === null) return mayBeStopping ? patienceMs : ownMs;
     if (startedBy === undefined) return null;
     // A script with a trap handles SIGTERM only after its foreground command has ended.
     if (isLate && startedBy !== "program") return ownMs;

@@ -5,9 +5,11 @@ import { tryOrUndefined } from "../calls.ts";
 const SHELL = /\/((ba|da|a|k|z)?sh|busybox)$/;
 const SIGTERM_BIT = 1 << 14;
 /** The words with which scripts stop a command, as in `kill $!` or `nginx -s quit`. */
-const STOPPING_WORD = /\b(p?kill(all)?|stop|quit|shutdown)\b/i;
+const STOPPING_WORD = /(?<![\w-])(p?kill(all)?|stop|quit|shutdown)(?![\w-])/i;
+/** Comments, and what a script prints. */
+const PROSE = /^\s*#.*|\b(echo|printf) +("[^"`\n]*"|'[^'\n]*')/gm;
+const SOURCES_FILE = /(^|[;&|])\s*(\.|source)\s/m;
 const COMMAND_OPTION = /^-[a-z]*c[a-z]*$/;
-const COMMENT_LINE = /^\s*#.*/gm;
 /** Shells keep their script open under a descriptor from this one on. */
 const SCRIPT_DESCRIPTOR_MIN = 10;
 const SCRIPT_BYTES_MAX = 1 << 20;
@@ -17,21 +19,30 @@ export type ProcessKind = "program" | "script" | "stoppingScript";
 /**
  * The kernel does not tell who has sent a signal to whom, and in bash even a trap that only removes
  * a file at EXIT catches SIGTERM. So the text of the script decides whether a trap may pass it on.
+ * The result is undefined if the process has ended, or belongs to another user.
  */
-export function kindOf(pid: number): ProcessKind {
-  if (!SHELL.test(tryOrUndefined(() => Deno.readLinkSync(`/proc/${pid}/exe`)) ?? "")) {
-    return "program";
-  }
+export function kindOf(pid: number): ProcessKind | undefined {
+  const path = tryOrUndefined(() => Deno.readLinkSync(`/proc/${pid}/exe`));
+  if (path === undefined) return undefined;
+  if (!SHELL.test(path)) return "program";
   const caught = parseInt(/^SigCgt:.*(\w{4})$/m.exec(read(`/proc/${pid}/status`))?.[1] ?? "0", 16);
   if (!(caught & SIGTERM_BIT)) return "script";
-  const text = textOf(pid)?.replace(COMMENT_LINE, "");
-  return text === undefined || STOPPING_WORD.test(text) ? "stoppingScript" : "script";
+  const text = textOf(pid)?.replace(PROSE, "");
+  return text === undefined || mayStopCommands(text) ? "stoppingScript" : "script";
+}
+
+function mayStopCommands(text: string): boolean {
+  // A sourced file is not read, and may have the trap, or the function that a trap for SIGTERM calls.
+  const isOnlyExit = /\btrap\b/.test(text) && !/\btrap\b.*\b((SIG)?TERM|15)\b/i.test(text);
+  return STOPPING_WORD.test(text) || (SOURCES_FILE.test(text) && !isOnlyExit);
 }
 
 /** Undefined if the script cannot be read again, as when it has come through a pipe. */
 function textOf(pid: number): string | undefined {
-  const words = read(`/proc/${pid}/cmdline`).split("\0");
-  const inline = words.some((word) => COMMAND_OPTION.test(word)) ? words : [];
+  const words = read(`/proc/${pid}/cmdline`).split("\0").slice(1);
+  const operandAt = words.findIndex((word) => !word.startsWith("-"));
+  const isInline = words.slice(0, operandAt).some((word) => COMMAND_OPTION.test(word));
+  const inline = isInline ? words.slice(operandAt, operandAt + 1) : [];
   const texts = [...inline, ...scriptFilesOf(pid).map(read)];
   return texts.length === 0 ? undefined : texts.join("\n");
 }
