@@ -201,7 +201,7 @@ export class ReplicatedData {
   }
 
   /** Freezes the present state for a snapshot. Nothing is copied until an item changes. */
-  freeze(history: FrozenHistory): SnapshotData {
+  freeze(history: FrozenHistory, { hasItems = true } = {}): SnapshotData {
     return new SnapshotData({
       history,
       files: this.files.freeze(),
@@ -212,7 +212,7 @@ export class ReplicatedData {
       level: storedFormatLevel(this.records),
       compacted: this.compacted,
       leases: this.leases.frozen(),
-      items: this.views.open(this.applied),
+      items: hasItems ? this.views.open(this.applied) : null,
       hasCounts: this.#countedItems > 0,
       records: this.records.all(),
       requests: this.requests.frozen(limits.snapshotBlockBytes - BLOCK_PREFIX_BYTES),

@@ -117,3 +117,4 @@ export {
   storedTimeCorrectionState,
 } from "./time_setting.ts";
 export type * from "./types.ts";
+export { type LoadedIncrement, loadIncrement } from "./snapshot/increment.ts";

@@ -4,6 +4,7 @@
  *
  * A snapshot is an image, which contains the values, or from format level 4 on a checkpoint, which
  * has their places in the value files of its node. `snapshot/image.ts` makes one from the other.
+ * An increment is a checkpoint without items and expiry times; see `snapshot/increment.ts`.
  *
  * ```
  * header   kind u8 (1), format u8 (1), applied u64, time u64 (ms), items u64
@@ -107,7 +108,8 @@ type Frozen = {
   readonly level: number;
   readonly compacted: number;
   readonly leases: Iterable<Lease>;
-  readonly items: PointInTimeView;
+  /** Null for an increment, which has no items. */
+  readonly items: PointInTimeView | null;
   /** Whether any item has a lease, or a version above 1. */
   readonly hasCounts: boolean;
   readonly records: readonly StateRecord[];
@@ -148,7 +150,7 @@ export class SnapshotData {
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#frozen.items.close();
+    this.#frozen.items?.close();
     for (const file of this.files) file.release();
   }
 
@@ -172,7 +174,7 @@ export class SnapshotData {
     };
     const kind = hasCounts ? PLACED_VERSIONED_ITEMS_BLOCK_TAG : PLACED_ITEMS_BLOCK_TAG;
     const bytesMax = PLACED_BLOCK_SHARE * limits.snapshotBlockBytes;
-    const placed = section(kind, items.entriesOnce(), placedItemBytes, write, bytesMax);
+    const placed = section(kind, items?.entriesOnce() ?? [], placedItemBytes, write, bytesMax);
     // A backup may be given up at any time, and a closed view cannot be read.
     for (let next; !this.#isClosed && !(next = placed.next()).done;) {
       yield next.value;

@@ -217,7 +217,12 @@ export class KvState {
   /** About the size of a checkpoint. */
   get checkpointBytes(): number {
     const itemBytes = this.sizeBytes - this.unusedBytes + PLACED_ITEM_BYTES_MAX * this.size;
-    return itemBytes + this.uncountedBytes + HISTORY_BLOCK_BYTES * this.history.blocks.length;
+    return itemBytes + this.incrementBytes;
+  }
+
+  /** About the size of an increment, which is a checkpoint without the items. */
+  get incrementBytes(): number {
+    return this.uncountedBytes + HISTORY_BLOCK_BYTES * this.history.blocks.length;
   }
 
   /** The memory for old items that snapshots and backups need. */
@@ -373,6 +378,11 @@ export class KvState {
   /** Freezes the present state for a snapshot. Nothing is copied until an item changes. */
   freeze(): SnapshotData {
     return this.#data.freeze(this.history.freeze());
+  }
+
+  /** Like `freeze`, but for an increment. */
+  freezeIncrement(): SnapshotData {
+    return this.#data.freeze(this.history.freeze(), { hasItems: false });
   }
 
   /**

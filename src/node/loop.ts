@@ -264,10 +264,14 @@ export class Loop implements LoopControl {
     transfers.sender.tick(to);
     intake.tick(from);
     for (const part of [fullDisk, room, admission]) part.tick();
-    const { historyFetcher, historyIndexer } = this.parts;
+    const { historyFetcher, historyIndexer, increments } = this.parts;
     for (const part of [scrubber, historyFetcher, historyLimits, cleaner, eraser]) part.tick();
-    // Indexing would take a quarter of the time in which clients wait for the replay.
-    if (this.#replayEnd === Infinity) historyIndexer.tick();
+    // These would take a quarter of the time in which clients wait for the replay.
+    if (this.#replayEnd === Infinity) {
+      for (const part of [historyIndexer, increments]) {
+        part.tick();
+      }
+    }
   }
 
   #handOverIfUnfit(): void {
@@ -347,9 +351,11 @@ export class Loop implements LoopControl {
     this.parts.relay.close();
     this.parts.repair.close();
     this.parts.historyFetcher.exchange.close();
-    const { transfers, intake, retention } = this.parts;
+    const { transfers, intake, retention, increments } = this.parts;
     transfers.sender.cancelAll();
-    const snapshotsClosed = Promise.all([intake.close(), snapshots.close(), retention.close()]);
+    const snapshotsClosed = Promise.all(
+      [intake, snapshots, increments, retention].map((one) => one.close()),
+    );
     const backupsClosed = backups?.close();
     links.close();
     const { scrubber, eraser, space, serving, formers } = this.parts;

@@ -5,7 +5,6 @@
  */
 
 import { err, hex, limits } from "../base/mod.ts";
-import type { KvState } from "../kv/mod.ts";
 import type { Links } from "../peers/mod.ts";
 import { type Index, Raft } from "../raft/mod.ts";
 import { type DataDirectory, describeStorageError, type StorageError } from "../storage/mod.ts";
@@ -13,7 +12,7 @@ import type { NodeStatus } from "../wire/mod.ts";
 import { FollowerAdmission } from "./admission/follower.ts";
 import { LeaderAdmission } from "./admission/leader.ts";
 import { Backups } from "./backups/backups.ts";
-import { Applier, type ApplierHooks } from "./core/applier.ts";
+import { Applier, type ApplierHooks, type StartState } from "./core/applier.ts";
 import type { ClusterFormatLevel } from "./core/cluster_level.ts";
 import { ClusterView } from "./core/cluster_view.ts";
 import type { LoopControl, NodeContext } from "./core/context.ts";
@@ -43,6 +42,7 @@ import type { PeerBootRecordFile } from "./members/peer_starts.ts";
 import { NodeMetricsCollector } from "./metrics_collector.ts";
 import { Serving } from "./serving/serving.ts";
 import { SnapshotIntake } from "./snapshots/intake/intake.ts";
+import { Increments } from "./snapshots/increments.ts";
 import { LargeDeletes } from "./snapshots/large_deletes.ts";
 import { LogRetention } from "./snapshots/retention.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
@@ -63,7 +63,7 @@ export type OpenedNodeResources = {
   readonly starts: PeerBootRecordFile;
   readonly registry: LocalRegistry;
   readonly formers: FormerHistories;
-  readonly kv: KvState;
+  readonly state: StartState;
   readonly level: ClusterFormatLevel;
 };
 
@@ -115,8 +115,7 @@ export function createParts(
     onUnreadable: (unreadable) => repair.blocked(unreadable),
     onFailure: halt,
   };
-  const replayBytes = directory.recovered.evicted?.lengths.reduce((sum, bytes) => sum + bytes);
-  // No closure in this function may capture `opened`. It would keep the initial state (`opened.kv`)
+  // No closure in this function may capture `opened`. It would keep the initial state (`opened.state`)
   // in memory even after a snapshot has replaced that state.
   const applier = new Applier(
     {
@@ -126,10 +125,9 @@ export function createParts(
       replica,
       hooks,
       levelMax: level.max,
-      replayBytes,
     },
-    opened.kv,
-    directory.recovered.snapshot,
+    opened.state,
+    directory.recovered,
   );
 
   // During an outage, this node refuses the reads and writes of its own background tasks too, such
@@ -174,6 +172,7 @@ export function createParts(
   const onSuspect = (): void => scrubber.suspectSnapshot();
   const retention = new LogRetention({ ...context, space, room, onSuspect });
   const snapshots = new Snapshots({ ...context, applier, space, retention });
+  const increments = new Increments({ ...context, applier, space, retention });
   const transfers = new SnapshotTransfers({ ...context, snapshots, room, onSuspect });
   const intake = new SnapshotIntake({
     ...context,
@@ -267,7 +266,7 @@ export function createParts(
   return {
     ...reported,
     ...{ starts, memory, hangs, cluster, relay, fullDisk, room, timeCorrection, expirer },
-    ...{ retention, transfers, largeDeletes, historyLimits, replacedValues, admission },
+    ...{ retention, increments, transfers, largeDeletes, historyLimits, replacedValues, admission },
     ...{ followerAdmission, formers, historyIndexer, collector, priority, onLevelRaised },
   };
 }

@@ -62,9 +62,14 @@ export type RecoveryLoader = {
   /**
    * Loads the snapshot at which the log starts, so that recovery need not read it too. True only if
    * it was read to its end without an error. After false, recovery checks it, and may choose
-   * another one. Value files cannot be written yet.
+   * another one. Value files cannot be written yet. The loaded state may go on to a position for
+   * which `isCommitted` is true.
    */
-  load(snapshots: SnapshotStore, ref: SnapshotRef): Promise<boolean>;
+  load(
+    snapshots: SnapshotStore,
+    ref: SnapshotRef,
+    isCommitted: (position: Position) => boolean,
+  ): Promise<boolean>;
 };
 
 export type DataDirectory = {
@@ -209,6 +214,7 @@ export type WalStatus = {
 export interface SnapshotStore {
   /** The files that have the values of checkpoints. */
   readonly values: ValueStore;
+  readonly increments: IncrementStore;
   /** The numbers of those that the stored checkpoints need. */
   valueFiles(): Set<number>;
   /** Lets those files be deleted. A start before the next checkpoint finds their values missing. */
@@ -275,4 +281,14 @@ export interface SnapshotReceiver {
   finish(): Promise<Result<SnapshotHead, StorageError>>;
   /** Closes the file but keeps it, so that `receive` can continue from `offset`. */
   suspend(): void;
+}
+
+/** Checkpoints without items. One is deleted when a snapshot covers it, and by every start. */
+export interface IncrementStore {
+  /** The newest comes first. */
+  positions(): Position[];
+  /** Begins a new file. The value files that it names must be durable before it is finished. */
+  create(ref: SnapshotRef, level: number): Result<SnapshotWriter, StorageError>;
+  open(position: Position): Result<SnapshotReader, StorageError>;
+  removeThrough(index: Index): void;
 }

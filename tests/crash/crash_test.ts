@@ -24,6 +24,7 @@ Deno.test("crash explorer: every recovery has the confirmed values, and their hi
   const missing = new Set([
     ...["starting", "appending", "cleaning", "receiving", "start from the older snapshot"],
     ...["image", "checkpoint after an image", "checkpoint", "fetching history", "indexing"],
+    ...["increment", "start from an increment"],
     ...["create", "write", "sync", "remove"].map((call) => `${call} of a value file`),
   ]);
   for (let seed = 1; missing.size > 0; seed++) {

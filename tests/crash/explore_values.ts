@@ -1,6 +1,6 @@
 /**
  * Explores crashes of a state with its value files. A process appends values, cleans files, trims the
- * history, takes and receives snapshots, and goes from format version 3 to 4. Before every call to
+ * history, takes snapshots and increments, receives snapshots, and goes from format version 3 to 4. Before every call to
  * the disk, the power fails in several ways. Each resulting disk must have all confirmed items with
  * their values, and a history without gaps that reaches as far back as before.
  */
@@ -143,6 +143,11 @@ class Exploration {
     if (!await this.#append(stored, this.#random.below(8))) return false;
     const dice = this.#random.below(12);
     if (dice === 0) return await this.#receive(stored);
+    if (dice > 7 && stored.directory.snapshots.valueFiles().size > 0) {
+      if (dice > 9) await this.#clean(stored);
+      this.#activity = "increment";
+      return await stored.saveIncrement();
+    }
     if (dice > 7 || stored.state.applied === 0) return true;
     await this.#extendHistory(stored);
     await this.#clean(stored);
@@ -234,7 +239,7 @@ class Exploration {
     if (dice > 1) return;
     const disk = left.disk.afterCrash("drop", 0, "keep");
     if (dice === 0) return void await this.#check({ ...left, disk });
-    if (disk.list("data/snapshots").length < 2) return;
+    if (disk.list("data/snapshots").filter((name) => name.endsWith(".snap")).length < 2) return;
     disk.remove(`data/snapshots/${snapshotName(position)}`);
     const opened = await StoredState.open(disk, { values: VALUES });
     if (!opened.ok) return; // The log after the older snapshot may be gone.
@@ -248,6 +253,7 @@ class Exploration {
     const reader = snapshots.open(snapshot.position);
     const isCheckpoint = reader.ok && reader.value.head.valueFiles !== undefined;
     if (reader.ok) reader.value.close();
+    if (stored.state.applied > snapshot.position.index) this.seen.add("start from an increment");
     await this.#compare(stored, promised);
     const floorMax = isCheckpoint ? floor : snapshot.position.index;
     const found = stored.state.history.floor;

@@ -5,6 +5,7 @@ import { type Disk, err, ok, type Result } from "../../src/base/mod.ts";
 import { formatLevelSetByCommand, type KvState, type Outcome } from "../../src/kv/mod.ts";
 import { loadSnapshot } from "../../src/node/core/load_snapshot.ts";
 import type { NodeOptions } from "../../src/node/core/options.ts";
+import { writeIncrement } from "../../src/node/snapshots/increments.ts";
 import { Snapshotter } from "../../src/node/snapshots/snapshotter.ts";
 import { StateLoader } from "../../src/node/startup/state_loader.ts";
 import type { LogWrite, SnapshotRef } from "../../src/raft/mod.ts";
@@ -45,7 +46,7 @@ export class StoredState {
     { state, events }: { state: KvState; events: Events },
   ) {
     [this.directory, this.state, this.events] = [directory, state, events];
-    this.#newest = state.applied;
+    this.#newest = directory.recovered.snapshot.position.index;
   }
 
   /** Opens the directory and loads its snapshot. `replay` applies the log. */
@@ -61,14 +62,19 @@ export class StoredState {
     const directory = opened.value;
     const state = await loader.take(directory.snapshots, directory.recovered.snapshot);
     if (!state.ok) await directory.release();
-    return state.ok ? ok(new StoredState(directory, { state: state.value, events })) : state;
+    return state.ok ? ok(new StoredState(directory, { state: state.value.kv, events })) : state;
   }
 
   /** Applies the entries after the snapshot, and returns their outcomes. */
   async replay(): Promise<Outcome[]> {
     const outcomes: Outcome[] = [];
-    for (const { payload } of this.directory.recovered.entries) {
-      outcomes.push(await this.#apply(payload));
+    const { wal, recovered: { snapshot, entries, evicted: { terms = [] } = {} } } = this.directory;
+    while (this.state.applied < snapshot.position.index + terms.length) {
+      const [committed] = value(wal.read(this.state.applied + 1, [TERM], "apply"));
+      outcomes.push(await this.#apply(committed!.payload));
+    }
+    for (const { index, payload } of entries) {
+      if (index > this.state.applied) outcomes.push(await this.#apply(payload));
     }
     return outcomes;
   }
@@ -85,18 +91,25 @@ export class StoredState {
    * `keepsPrevious` all but one. Returns false if the disk has failed.
    */
   async save({ keepsPrevious = true } = {}): Promise<boolean> {
-    // No test runs this clock, so the pauses between blocks must not wait for it.
-    const clock = Object.assign(new VirtualClock(), {
-      yield: () => Promise.resolve(),
-      after: (_: number, run: () => void) => (queueMicrotask(run), { cancel() {} }),
-    });
     const ref = snapshotAt(this.state.applied, TERM);
     const snapshotter = new Snapshotter({
-      clock,
+      clock: hurriedClock(),
       log: new MemoryLog(),
       store: this.directory.snapshots,
     });
     return await snapshotter.take(ref, this.state.freeze()) && this.#startAt(ref, keepsPrevious);
+  }
+
+  /** Commits all entries, and writes an increment. Returns false if the disk has failed. */
+  async saveIncrement(): Promise<boolean> {
+    const { applied } = this.state;
+    if (!await this.#store({ hard: { ...hardState(TERM), commit: applied } })) return false;
+    const options = {
+      clock: hurriedClock(),
+      store: this.directory.snapshots,
+      isStopped: () => false,
+    };
+    return await writeIncrement(this.state, snapshotAt(applied, TERM), options);
   }
 
   /** Replaces the state by an image from a leader. Returns false if the disk has failed. */
@@ -142,4 +155,12 @@ export class StoredState {
       assert.ok(loaded.ok, `a command needs a value that is lost: ${JSON.stringify(loaded)}`);
     }
   }
+}
+
+/** No test runs this clock, so the pauses between blocks must not wait for it. */
+function hurriedClock(): VirtualClock {
+  return Object.assign(new VirtualClock(), {
+    yield: () => Promise.resolve(),
+    after: (_: number, run: () => void) => (queueMicrotask(run), { cancel() {} }),
+  });
 }

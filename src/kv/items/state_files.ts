@@ -243,6 +243,13 @@ export class StateFiles {
     return this.neededUntil((file) => !this.store.wasFound(file));
   }
 
+  /** Whether the disk had all bytes of the files with live values when the store was opened. */
+  get wereFound(): boolean {
+    return this.#uses.values().every(({ file, liveBytes }) =>
+      liveBytes === 0 || file.foundBytes >= file.length
+    );
+  }
+
   /** Releases all files, because the state is no longer used. */
   close(): void {
     this.#seal("values");

@@ -51,10 +51,16 @@ export class CheckpointReader {
     if (!this.#data.restoreItem(stored)) throw new DecodeError("a key that is out of order");
   }
 
-  #readFiles(reader: ByteReader): void {
+  /** Adds the files of an older checkpoint that this one lacks, because they were cleaned since. */
+  addOlderFiles(reader: ByteReader): void {
+    this.#readFiles(reader, { isOlder: true });
+  }
+
+  #readFiles(reader: ByteReader, { isOlder = false } = {}): void {
     const { files, applied } = this.#data;
     for (let left = reader.u32(); left > 0; left--) {
       const file = { number: reader.u32(), length: reader.u64(), neededUntil: reader.u64() };
+      if (isOlder && files.uses(file.number)) continue;
       const isPossible = file.number > 0 && file.number <= FILE_NUMBER_MAX;
       if (!isPossible || files.uses(file.number) || file.neededUntil > applied) {
         throw new DecodeError("a file that is repeated or impossible");

@@ -49,7 +49,7 @@ type SnapshotDataTarget =
   & { put(key: Uint8Array, item: Item): void };
 
 /** Decodes the blocks of a snapshot into `data`. */
-class SnapshotDataReader<T extends SnapshotDataTarget> {
+export class SnapshotDataReader<T extends SnapshotDataTarget> {
   readonly #data: T;
   /** The number of items that are still expected, or null until the header has been read. */
   #itemsLeft: number | null = null;
@@ -103,6 +103,11 @@ class SnapshotDataReader<T extends SnapshotDataTarget> {
     [REQUEST_EVICTION_BLOCK_TAG]: (reader) => this.#data.requests.restoreForgotten(reader.u64()),
     [EXPIRIES_BLOCK_TAG]: (reader) => this.#readExpiries(reader),
   };
+
+  /** Records that the caller has added `count` items from elsewhere. */
+  countItems(count: number): void {
+    if (this.#itemsLeft !== null) this.#itemsLeft -= count;
+  }
 
   /** The loaded data, or an error when it is incomplete or does not have `digest`. */
   finish(digest: string): Result<T, string> {
@@ -340,7 +345,8 @@ export async function checkSnapshotData<E>(
   return await readAll(source, new SnapshotDataReader(summary), options);
 }
 
-async function readAll<E, T>(
+/** Passes all blocks of `source` to `reader`, and returns what that makes of them. */
+export async function readAll<E, T>(
   source: SnapshotDataSource<E>,
   reader: Pick<SnapshotLoader, "block"> & { finish(digest: string): Result<T, string> },
   { pause }: ReadOptions,

@@ -30,6 +30,7 @@ import {
   type Index,
   isBootstrapping,
   type Raft,
+  type RecoveredLog,
   type SnapshotRef,
   snapshotRefAt,
 } from "../../raft/mod.ts";
@@ -58,6 +59,14 @@ export type ApplierHooks = {
   onFailure(reason: string): void;
 };
 
+/** The state with which a node starts. It is that of an increment if `ref` is after the snapshot. */
+export type StartState = {
+  readonly kv: KvState;
+  readonly ref: SnapshotRef;
+  /** How many items were written or deleted between the snapshot and `ref`. */
+  readonly changes: number;
+};
+
 export type ApplierOptions = {
   readonly clock: Clock;
   readonly hash: Hash;
@@ -65,8 +74,6 @@ export type ApplierOptions = {
   readonly replica: ReplicaState;
   /** The highest format level that this node supports. */
   readonly levelMax: number;
-  /** The payload size of the committed entries that are replayed from the log after a restart. */
-  readonly replayBytes?: number | undefined;
   readonly hooks: ApplierHooks;
 };
 
@@ -77,6 +84,8 @@ export class Applier {
    * The index of the last applied command. Installing a snapshot sets it to the snapshot's index.
    */
   lastCommand: Index = 0;
+  /** What applying all entries after the first snapshot has cost, in units of one small write. */
+  replayCost: number;
   readonly #options: ApplierOptions;
   #kv: KvState;
   /**
@@ -93,18 +102,29 @@ export class Applier {
   #needed: NeededValues | undefined;
   /** The index of the last entry whose stored values were prefetched from disk. */
   #prefetched: Index = 0;
-  #sinceSnapshot = { bytes: 0, entries: 0, changes: 0 };
+  #sinceSnapshot: { bytes: number; entries: number; changes: number };
   /** The payload bytes of the log that remain to be replayed after a restart. */
   #replayBytes: number;
 
-  /** `kv` is the state in the snapshot `ref`. */
-  constructor(options: ApplierOptions, kv: KvState, ref: SnapshotRef) {
+  constructor(
+    options: ApplierOptions,
+    { kv, ref, changes }: StartState,
+    recovered?: Pick<RecoveredLog, "snapshot" | "evicted">,
+  ) {
     this.#options = options;
     this.#replica = options.replica;
     this.#kv = kv;
     this.#ref = ref;
     this.#isUnused = isStartOfCluster(ref);
-    this.#replayBytes = options.replayBytes ?? 0;
+    const { snapshot = ref, evicted: { lengths = [] } = {} } = recovered ?? {};
+    const entries = ref.position.index - snapshot.position.index;
+    const sum = (some: readonly number[]) => some.reduce((all, bytes) => all + bytes, 0);
+    this.#replayBytes = sum(lengths.slice(entries));
+    const bytes = sum(lengths.slice(0, entries));
+    this.#sinceSnapshot = { bytes, entries, changes: Math.max(entries, changes) };
+    this.replayCost = replayCostOf(this.#sinceSnapshot);
+    // An increment does not say whether its entries have read values, and the next start may lack it.
+    if (entries > 0) this.lastReader = kv.applied;
   }
 
   get kv(): KvState {
@@ -237,9 +257,12 @@ export class Applier {
     const since = this.#sinceSnapshot;
     // `bytes` estimates the cost of replaying the log, which can far exceed the payload size. For
     // example, a command that appends 10 bytes to a 1 MiB value rewrites the whole 1 MiB.
-    since.bytes += Math.max(entry.payload.length, this.#kv.writtenBytes - writtenBytes);
+    const bytes = Math.max(entry.payload.length, this.#kv.writtenBytes - writtenBytes);
+    const changes = Math.max(1, this.#kv.changesOfEntry);
+    since.bytes += bytes;
     since.entries++;
-    since.changes += Math.max(1, this.#kv.changesOfEntry);
+    since.changes += changes;
+    this.replayCost += replayCostOf({ bytes, changes });
     this.#options.hooks.onApplied(entry, outcome);
     return true;
   }
@@ -325,6 +348,13 @@ export class Applier {
     this.#checkLevel();
     this.snapshotStarted();
   }
+}
+
+/** Replaying this many bytes of values takes as long as one small write. */
+const BYTES_PER_WRITE = 2_048;
+
+export function replayCostOf({ bytes, changes }: { bytes: number; changes: number }): number {
+  return changes + bytes / BYTES_PER_WRITE;
 }
 
 function isStartOfCluster({ position, membership }: SnapshotRef): boolean {

@@ -41,6 +41,12 @@ const OLD_LOG = { ageMs: 60_000, share: 1 / 5 };
 /** Applying a change takes about as long as loading this much of a checkpoint. */
 const BYTES_PER_CHANGE = 512;
 
+/**
+ * An increment is due after `shareOfSetting * snapshotEntries` small writes, by default 4,000. Many
+ * leases or remembered requests make it larger, and it then waits for one write per `bytesPerWrite`.
+ */
+const INCREMENT = { shareOfSetting: 1 / 25, bytesPerWrite: 256 };
+
 export type LogGrowth = {
   readonly settings: { readonly snapshotBytes: number; readonly snapshotEntries: number };
   /**
@@ -65,6 +71,16 @@ export function isSnapshotDue(growth: LogGrowth): boolean {
   const scale = scaleOf(growth);
   return hasEnoughEntries(growth, scale * growth.settings.snapshotEntries) ||
     hasEnoughBytes(growth, scale * growth.settings.snapshotBytes);
+}
+
+/** Whether an increment of `sizeBytes` is worth writing to spare a restart so many small writes. */
+export function isIncrementDue(
+  { snapshotEntries }: LogGrowth["settings"],
+  writes: number,
+  sizeBytes: number,
+): boolean {
+  const { shareOfSetting, bytesPerWrite } = INCREMENT;
+  return writes >= Math.max(shareOfSetting * snapshotEntries, sizeBytes / bytesPerWrite);
 }
 
 /**

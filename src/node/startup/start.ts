@@ -92,13 +92,13 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
   }
   const directory = opened.value;
   directory.values.fullDiskBytesMax = FULL_DISK_SHARE * memoryBytes;
-  logRecovery(ports.log, directory);
   const found = await initialState(directory, loader, options);
   if (!found.ok) {
     await directory.release();
     return found;
   }
-  const { kv, level, registry } = found.value;
+  const { state, level, registry } = found.value;
+  logRecovery(ports.log, directory, state.ref.position.index);
   directory.raiseLevel(level.min); // the previous run may have crashed before doing so
   const recovered = latestMembership(directory);
   const starts = new PeerBootRecordFile(options);
@@ -142,7 +142,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
     await directory.release();
     return err({ reason: describeStorageError(failure) });
   }
-  node = new Node(options, { directory, links, starts, formers, registry, kv, level });
+  node = new Node(options, { directory, links, starts, formers, registry, state, level });
   return ok(node);
 }
 
@@ -162,18 +162,19 @@ async function initialState(
   directory: DataDirectory,
   loader: StateLoader,
   options: NodeOptions,
-): Promise<Result<Pick<OpenedNodeResources, "kv" | "level" | "registry">, StartError>> {
+): Promise<Result<Pick<OpenedNodeResources, "state" | "level" | "registry">, StartError>> {
   const { levelMax = LEVELS.max } = options;
   const { snapshot, entries } = directory.recovered;
-  const kv = await loader.take(directory.snapshots, snapshot);
-  if (!kv.ok) return err({ reason: kv.error });
-  const level = new ClusterFormatLevel(levelMax, kv.value, entries);
-  const registry = new LocalRegistry(options, directory.identity, kv.value);
+  const state = await loader.take(directory.snapshots, snapshot);
+  if (!state.ok) return err({ reason: state.error });
+  const { kv } = state.value;
+  const level = new ClusterFormatLevel(levelMax, kv, entries);
+  const registry = new LocalRegistry(options, directory.identity, kv);
   // Having a member registry proves that the cluster is at least at this format level. A new
   // member's log may not show that yet, because the member gets the registry before the log.
   if (registry.newest !== null) level.raise(REGISTRY_FORMAT_LEVEL);
   if (registry.removal !== null) return err({ reason: registry.removal, isPermanent: true });
-  const old = registryFromBackup(kv.value, registry.cluster);
+  const old = registryFromBackup(kv, registry.cluster);
   const mismatch = checkFormatLevelSupported(level) ??
     (registry.newest === null ? membershipMismatch(directory, options, old) : null);
   if (mismatch !== null) return err({ reason: mismatch });
@@ -181,7 +182,7 @@ async function initialState(
   const reason = old !== null && registry.newest === null && isBootstrapping(founders)
     ? await checkOldClusterStopped(options, { old, identity: directory.identity, founders })
     : null;
-  if (reason === null) return ok({ kv: kv.value, level, registry });
+  if (reason === null) return ok({ state: state.value, level, registry });
   // This node was restored from a backup, but the original cluster still runs. Block all later
   // starts. Otherwise one of them would succeed while that cluster is briefly down.
   await forbidStart(options, reason);
@@ -229,13 +230,14 @@ export function latestMembership({ recovered }: Pick<DataDirectory, "recovered">
   return decoded?.ok ? decoded.value : recovered.snapshot.membership;
 }
 
-function logRecovery(log: Log, { identity, recovered }: DataDirectory): void {
+function logRecovery(log: Log, { identity, recovered }: DataDirectory, loaded: number): void {
   const { snapshot: { position }, entries, evicted: { terms = [] } = {} } = recovered;
   const evicted = { index: position.index + terms.length, term: terms.at(-1) ?? position.term };
   const last = entries.findLast(({ index }) => index > evicted.index) ?? evicted;
   log.info("recovered", {
     boot: identity.boot,
     snapshot: position.index,
+    ...loaded > position.index && { increment: loaded },
     entries: last.index - position.index,
     last: `${last.index}@${last.term}`,
     term: recovered.hard.term,

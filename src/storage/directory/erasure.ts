@@ -10,6 +10,7 @@ import { type StorageError, tryDisk, tryDiskAsync } from "../format/errors.ts";
 import { SUBFOLDERS } from "./initialise.ts";
 import { rewriteSmallFile } from "../format/segment.ts";
 import { snapshotPosition } from "../format/snapshot_file.ts";
+import { incrementPosition } from "../snapshots/increments.ts";
 
 const TEXT_BYTES_MAX = 100;
 
@@ -48,7 +49,8 @@ export class DirectoryErasure {
    */
   clearSnapshotsBefore(index: Index): Result<boolean, StorageError> {
     const [disk, incoming] = [this.#disk, `${this.#path}/incoming`];
-    const isOld = (name: string) => (snapshotPosition(name)?.index ?? index) < index;
+    const isOld = (name: string) =>
+      ((snapshotPosition(name) ?? incrementPosition(name))?.index ?? index) < index;
     return tryDisk(() => {
       for (const name of disk.list(incoming)) {
         if (isOld(name.replace(/^\d+-/, ""))) disk.remove(`${incoming}/${name}`);

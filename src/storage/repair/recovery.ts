@@ -91,14 +91,16 @@ export async function recoverForStartup(
   for (; !step.done; step = reading.next()) await loader?.segmentRead(step.value);
   const log = step.value;
   if (!log.ok) return log;
-  const { snapshotRef } = log.value.replay.shape;
+  const { replay } = log.value;
+  const { snapshotRef, hard } = replay.shape;
   snapshots.startFrom(snapshotRef);
+  const isCommitted = (at: Position) => at.index <= hard.commit && replay.holds(at);
   const isValid = snapshotRef.position.index > 0 &&
-    (await loader?.load(snapshots, snapshotRef) ?? false);
+    (await loader?.load(snapshots, snapshotRef, isCommitted) ?? false);
   const state = recoverState(log.value, snapshots, { path: `${path}/snapshots`, isValid });
   // Only a loaded checkpoint holds the files of its history, which the start would otherwise delete.
   if (state.ok && state.value.fellBack && state.value.snapshot !== undefined) {
-    await loader?.load(snapshots, state.value.snapshot);
+    await loader?.load(snapshots, state.value.snapshot, () => false);
   }
   return state.ok ? ok({ log: log.value, state: state.value, snapshots }) : state;
 }

@@ -15,6 +15,7 @@ import { type FileExtent, type ValueFile, ValueStore } from "../../values/mod.ts
 import { type StorageError, storageError, tryDisk, tryDiskAsync } from "../format/errors.ts";
 import type { SnapshotContext } from "./context.ts";
 import { type SnapshotHead, snapshotName, snapshotPosition } from "../format/snapshot_file.ts";
+import { IncrementFiles } from "./increments.ts";
 import { SnapshotFileReader } from "./reader.ts";
 import { SnapshotFileReceiver } from "./receiver.ts";
 import { SnapshotFileWriter } from "./writer.ts";
@@ -22,6 +23,7 @@ import type { SnapshotReader, SnapshotReceiver, SnapshotStore, SnapshotWriter } 
 
 export class SnapshotFiles implements SnapshotStore {
   readonly values: ValueStore;
+  readonly increments: IncrementFiles;
   readonly #context: SnapshotContext;
   /** The value files of each checkpoint, by its name. */
   readonly #held = new Map<string, readonly ValueFile[]>();
@@ -38,6 +40,7 @@ export class SnapshotFiles implements SnapshotStore {
     values = new ValueStore({ hash: context.hash }),
   ) {
     this.values = values;
+    this.increments = new IncrementFiles(context);
     this.#context = {
       ...context,
       naming: (head) => this.#naming(head),
@@ -161,6 +164,7 @@ export class SnapshotFiles implements SnapshotStore {
 
   /** Removes the snapshots before `index`, except the one that the next start needs. */
   async retire(index: Index): Promise<Result<void, StorageError>> {
+    this.increments.removeThrough(index);
     const positions = this.positions();
     if (!positions.ok) return positions;
     // A snapshot that another program has deleted is not listed, but still holds its value files.
@@ -215,6 +219,7 @@ export class SnapshotFiles implements SnapshotStore {
 
   #added({ ref, valueFiles }: SnapshotHead): void {
     this.#hold(snapshotName(ref.position), valueFiles);
+    this.increments.removeThrough(ref.position.index);
     this.#removeOnClose.delete(snapshotName(ref.position));
     this.#damaged.delete(snapshotName(ref.position));
     if (ref.position.index >= (this.#latest?.position.index ?? 0)) this.#latest = ref;

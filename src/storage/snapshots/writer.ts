@@ -43,10 +43,14 @@ export class SnapshotFileWriter implements SnapshotWriter {
   #bytes = 0;
 
   /** Creates the temporary file and writes its first frame. Throws DiskError. */
-  constructor(context: SnapshotContext, head: SnapshotHead) {
+  constructor(
+    context: SnapshotContext,
+    head: SnapshotHead,
+    name = snapshotName(head.ref.position),
+  ) {
     this.#context = context;
     this.#head = head;
-    this.#path = `${context.path}/${snapshotName(head.ref.position)}`;
+    this.#path = `${context.path}/${name}`;
     this.#encoder = new SnapshotEncoder(new FrameWriter(context.hash));
     context.disk.remove(this.#path + TEMP_SUFFIX);
     this.#file = context.disk.open(this.#path + TEMP_SUFFIX, "create");

@@ -36,7 +36,7 @@ function worldOf(payloads: readonly Uint8Array[], state = new KvState(nativeHash
   const replica = new ReplicaState(raft);
   const options = { clock: new VirtualClock(), hash, snapshots, levelMax: 2, replica, hooks };
   const start = { position: LOG_START, membership: { voters: [], learners: [] } };
-  return { raft, applier: new Applier(options, state, start) };
+  return { raft, applier: new Applier(options, { kv: state, ref: start, changes: 0 }) };
 }
 
 function transaction(steps: readonly Step[]): Uint8Array {

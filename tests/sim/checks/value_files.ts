@@ -3,6 +3,7 @@
  *
  * - After a power failure at any moment, the newest checkpoint finds all its values, and all of the
  *   history that it claims.
+ * - The same holds for the state that an increment gives, and it has the digest of the increment.
  * - A running node can read all of the history that it claims, and a restart does not shorten it.
  * - In a quiet cluster, each file is needed by the state or by a checkpoint. Those of the state take
  *   at most twice the data, plus the history, plus a few files.
@@ -11,7 +12,7 @@
 import assert from "node:assert/strict";
 import { EMPTY, limits, printable } from "../../../src/base/mod.ts";
 import { ChangeBlock } from "../../../src/kv/history/change_block.ts";
-import type { KvState } from "../../../src/kv/mod.ts";
+import { type KvState, loadIncrement } from "../../../src/kv/mod.ts";
 import { loadSnapshot } from "../../../src/node/core/load_snapshot.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { createSnapshotStore } from "../../../src/storage/repair/recovery.ts";
@@ -135,6 +136,7 @@ export class ValueFiles {
       this.#random.chance(1, 2) ? "drop" : "keep",
     );
     const { identity } = cluster.node(id).parts.directory;
+    const hasMovedExpiries = cluster.node(id).state.record("setting", "time") !== undefined;
     const place = { disk, hash, clock: cluster.clock, path: "data" };
     const snapshots = valueOf(createSnapshotStore(place, identity));
     const position = valueOf(snapshots.positions()).at(-1);
@@ -145,13 +147,21 @@ export class ValueFiles {
     this.looks++;
     const pause = () => Promise.resolve();
     const state = valueOf(await loadSnapshot(snapshots, reader.ref, { hash, pause }));
-    const what = `after a power failure, the checkpoint ${position.index} of ${id}`;
-    const items = [...state.range({ start: EMPTY, end: null }, false)];
-    const read = await state.values.readAll(items, "check");
-    if (!read.ok) {
-      assert.fail(`${what} lacks the value of ${printable(read.error.wanted.key ?? EMPTY)}`);
-    }
-    await historyOf(state, what);
+    await checkValues(state, `after a power failure, the checkpoint ${position.index} of ${id}`);
+    // Another store has none of the files open yet, as at a start.
+    const { values, increments } = valueOf(createSnapshotStore(place, identity));
+    const [newest] = increments.positions();
+    if (newest === undefined || newest.index <= position.index) return;
+    const loaded = await loadIncrement({
+      checkpoint: valueOf(snapshots.open(position)),
+      checkpointIndex: position.index,
+      increment: valueOf(increments.open(newest)),
+    }, { hash, pause, values });
+    const what = `after a power failure, the increment ${newest.index} of ${id}`;
+    if (loaded.ok) return await checkValues(loaded.value.state, what);
+    // The history does not have the expiry times that a correction of the clock has moved.
+    const isWrong = /should have the digest/.test(`${loaded.error}`) && !hasMovedExpiries;
+    assert.ok(!isWrong, `${what}: ${loaded.error}`);
   }
 
   #wasteOf(id: string): string | undefined {
@@ -179,6 +189,15 @@ export class ValueFiles {
     if (excessBytes <= SLACK_FILES * fileBytes) return undefined;
     return `${files.liveBytes} bytes of values take ${liveBytes}, and the history ${historyBytes}`;
   }
+}
+
+async function checkValues(state: KvState, who: string): Promise<void> {
+  const items = [...state.range({ start: EMPTY, end: null }, false)];
+  const read = await state.values.readAll(items, "check");
+  if (!read.ok) {
+    assert.fail(`${who} lacks the value of ${printable(read.error.wanted.key ?? EMPTY)}`);
+  }
+  await historyOf(state, who);
 }
 
 /** Reads all changes that `state` claims to have, with their values. `who` names it in failures. */

@@ -34,6 +34,14 @@ export const VALUE_MUTANTS: readonly Mutant[] = [
     expects: /the checkpoint \d+ of \w+ lacks the value/,
   },
   {
+    name: "increment-keeps-first-change",
+    story: "A start from an increment takes the first change of a key instead of the last.",
+    ...of("kv/history/index/sorter.ts", ({ limits }) => limits.historyBytes > 1_000),
+    find: "const last = this.#order[to - 1] as number;",
+    replace: "const last = this.#order[_] as number;",
+    expects: /the increment \d+ of \w+: the image should have the digest/,
+  },
+  {
     name: "values-name-not-synced",
     story: "A checkpoint names a value file whose name is not durable in the directory.",
     ...of("values/writer.ts", () => true),

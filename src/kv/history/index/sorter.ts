@@ -10,6 +10,8 @@ import type { Steps } from "../steps.ts";
 import type { TreeWriter } from "./pages.ts";
 
 type Writer = Pick<TreeWriter, "add">;
+/** Called with the part of the order that has all changes of one key. */
+type KeyVisitor = (from: number, to: number) => void;
 
 /** A digit is a byte plus one, or 0 after the end of a key. */
 const DIGITS = 257;
@@ -46,7 +48,19 @@ export class ChangeSorter {
   }
 
   /** Writes the net changes in the order of their keys, and leaves the sorter empty. */
-  *drainTo(writer: Writer): Steps<void> {
+  drainTo(writer: Writer): Steps<void> {
+    return this.#drain((from, to) => this.#writeNet(writer, from, to));
+  }
+
+  /** Passes on the last change of each key in the order of the keys, and leaves the sorter empty. */
+  drainLast(visit: (block: ChangeBlock, at: number) => void): Steps<void> {
+    return this.#drain((_, to) => {
+      const last = this.#order[to - 1] as number;
+      visit(this.#blocks[last] as ChangeBlock, this.#numbers[last] as number);
+    });
+  }
+
+  *#drain(visit: KeyVisitor): Steps<void> {
     const { length } = this.#numbers;
     if (this.#order.length < length) {
       [this.#order, this.#spare] = [new Uint32Array(length), new Uint32Array(length)];
@@ -54,13 +68,13 @@ export class ChangeSorter {
     }
     for (let at = 0; at < length; at++) this.#order[at] = at;
     if (length > 0) this.#parts.push(0, length, 0);
-    while (this.#parts.length > 0) yield this.#step(writer);
+    while (this.#parts.length > 0) yield this.#step(visit);
     [this.#blocks, this.#numbers, this.#starts] = [[], [], [0]];
     this.#keys.reset();
   }
 
-  /** Returns how many net changes it has written. */
-  #step(writer: Writer): number {
+  /** Returns how many keys it has visited. */
+  #step(visit: KeyVisitor): number {
     const [parts, keys, starts] = [this.#parts, this.#keys.view(), this.#starts];
     let [written, digits] = [0, 0];
     while (parts.length > 0 && digits + WRITE_DIGITS * written < STEP_DIGITS) {
@@ -70,7 +84,7 @@ export class ChangeSorter {
       const first = this.#order[from] as number;
       const haveEnded = (starts[first] as number) + depth > (starts[first + 1] as number);
       if (to - from === 1 || haveEnded) {
-        this.#writeNet(writer, from, to);
+        visit(from, to);
         written++;
       } else this.#divide(keys, { from, to, depth });
       digits += to - from;
