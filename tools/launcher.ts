@@ -34,12 +34,38 @@ export async function writeLauncher(
   await Deno.writeTextFile(path, script(flags), { mode });
 }
 
-/** Writes a program that compiles all modules. None of them runs, because the first one throws. */
+/**
+ * The program that fills the cache. None of our modules runs, because the first one throws.
+ *
+ * Deno caches the parts of its own runtime when they are first used, so this uses those that commands
+ * and nodes need. Its caches are SQLite databases. Deno leaves new entries in their write-ahead logs,
+ * and every start would read these megabytes again, so a checkpoint empties them.
+ */
+const FILLER_CODE = `await import("./all.js").catch(() => {});
+await (await fetch("data:,")).text();
+for (const name of ["crypto", "fs", "net", "tls", "worker_threads", "zlib"]) {
+  process.getBuiltinModule(name);
+}
+const { DatabaseSync } = await import("node:sqlite");
+await new Promise((resolve) => setTimeout(resolve));
+const cache = Deno.env.get("DENO_DIR");
+for (const { name } of Deno.readDirSync(cache)) {
+  if (!name.endsWith("-wal")) continue;
+  try {
+    const database = new DatabaseSync(\`\${cache}/\${name.replace(/-wal$/, "")}\`);
+    database.exec("PRAGMA wal_checkpoint(TRUNCATE)");
+    database.close();
+  } catch {
+    // The cache works all the same.
+  }
+}
+`;
+
 async function writeCacheFiller(library: string, modules: readonly string[]): Promise<void> {
   const imports = ["data:text/javascript,throw 0", ...modules.map((name) => `./${name}`)]
     .map((specifier) => `import "${specifier}";\n`);
   await Deno.writeTextFile(`${library}/all.js`, imports.join(""));
-  await Deno.writeTextFile(`${library}/${CACHE_FILLER}`, `import("./all.js").catch(() => {});\n`);
+  await Deno.writeTextFile(`${library}/${CACHE_FILLER}`, FILLER_CODE);
 }
 
 /**

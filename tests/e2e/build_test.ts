@@ -113,6 +113,15 @@ testWith(
         assert.match(await printed("sh", { args: ["-c", cached], cwd: root }), /v8_code_cache/);
       });
 
+      await test.step("the cache has parts of the runtime, and short write-ahead logs", async () => {
+        const script = `cd moved/keva.lib/cache; grep -l ext:deno_fetch/26_fetch.js v8_code_cache_v2
+          find . -name '*-wal' -size +1000k`;
+        assert.equal(
+          await printed("sh", { args: ["-ec", script], cwd: root }),
+          "v8_code_cache_v2\n",
+        );
+      });
+
       await test.step("other users can read a cache that was filled under a strict umask", async () => {
         const script = `cd moved/keva.lib; rm -r cache; umask 077; ../keva -V
           find cache ! -perm -o=r`;
