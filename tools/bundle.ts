@@ -34,12 +34,15 @@ const requiredNodeModules: Plugin = {
       { filter: /^/ },
       ({ path, kind, importer }) => {
         if (kind !== "require-call" || !isBuiltin(path)) return undefined;
-        // Commander needs these only for subcommands in other programs, and they are slow to load.
-        const isRare = /[\\/]commander[\\/]lib[\\/]/.test(importer) &&
-          /:(child_process|fs)$/.test(path);
-        return { path, namespace: isRare ? "lazy" : "required" };
+        if (!/[\\/]commander[\\/]lib[\\/]/.test(importer)) return { path, namespace: "required" };
+        // Every command loads Commander, which needs only events to parse arguments. They are imported,
+        // because the first use of `process` loads a large part of Deno's support for Node.
+        return { path, namespace: path === "node:events" ? "events" : "lazy" };
       },
     );
+    onLoad({ filter: /^/, namespace: "events" }, () => ({
+      contents: `export { EventEmitter } from "node:events";`,
+    }));
     onLoad({ filter: /^/, namespace: "lazy" }, ({ path }) => ({
       contents:
         `module.exports = new Proxy({}, { get: (_, name) => process.getBuiltinModule("${path}")[name] });`,
