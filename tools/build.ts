@@ -80,7 +80,11 @@ export async function buildBinary(options: BuildOptions = {}): Promise<string> {
   const startMs = performance.now();
   const compiler = runtime.kind === "none" ? undefined : await compilerFor(runtime);
   const denoVersion = versionsOf(runtime).deno;
-  const files = await bundle(ROOT, "main.ts", { shortNames: true, denoVersion });
+  const files = await bundle(ROOT, "main.ts", {
+    shortNames: true,
+    defersModules: compiler === undefined,
+    denoVersion,
+  });
   await remove(output);
   if (compiler === undefined) await writeLauncher(output, { files, flags: DENO_FLAGS });
   else await compile(output, { files, target, compiler });

@@ -10,6 +10,7 @@
 import { builtinModules, isBuiltin } from "node:module";
 import { basename } from "node:path";
 import { build, type BuildOptions, type Plugin, stop, transform } from "esbuild";
+import { deferModules } from "./deferred_modules.ts";
 import {
   type BundledPackage,
   denoPackage,
@@ -97,6 +98,7 @@ export const BUNDLE_INPUTS = [
   "package.json",
   "package-lock.json",
   "tools/bundle.ts",
+  "tools/deferred_modules.ts",
   "tools/licenses.ts",
   "tools/page.ts",
   "tools/paths.ts",
@@ -112,6 +114,8 @@ export type BundleOptions = {
    * library has to keep them, because its users see them.
    */
   readonly shortNames?: boolean;
+  /** For the command line under `deno run`. `deno compile` would not find the deferred modules. */
+  readonly defersModules?: boolean;
   /** The version of Deno that the licences name, if it is not the pinned one. */
   readonly denoVersion?: string;
   /** More entry points, which share code with the first. They keep the names of their files. */
@@ -131,7 +135,7 @@ export async function bundle(
 export async function bundleWithPackages(
   root: string,
   entry: string,
-  { shortNames = false, denoVersion, others = [] }: BundleOptions = {},
+  { shortNames = false, defersModules = false, denoVersion, others = [] }: BundleOptions = {},
 ): Promise<{ files: Map<string, Uint8Array>; packages: BundledPackage[] }> {
   const pageInputs: string[] = [];
   try {
@@ -170,6 +174,11 @@ export async function bundleWithPackages(
         path.endsWith(".map") ? thinMap(text) : contents,
       ]),
     ).set(LICENSES, new TextEncoder().encode(licenses));
+    if (defersModules) {
+      for (const [name, code] of deferModules(result)) {
+        files.set(name, new TextEncoder().encode(code));
+      }
+    }
     return { files, packages };
   } finally {
     await stop();

@@ -16,8 +16,10 @@ const STAMP = `${ROOT}/dist/.npm.stamp`;
 async function writePrograms(): Promise<void> {
   for (const [entry, folder] of [["main.ts", "cli"], ["src/mod.ts", "deno"]] as const) {
     await Deno.mkdir(`${OUTPUT}/${folder}`, { recursive: true });
-    const others = folder === "deno" ? ["tools/npm/cluster_host.ts"] : [];
-    for (const [name, code] of await bundle(ROOT, entry, { others })) {
+    const options = folder === "deno"
+      ? { others: ["tools/npm/cluster_host.ts"] }
+      : { defersModules: true };
+    for (const [name, code] of await bundle(ROOT, entry, options)) {
       await Deno.writeFile(`${OUTPUT}/${folder}/${name}`, code);
     }
   }
