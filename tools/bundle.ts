@@ -19,6 +19,7 @@ import {
   packagesOf,
   usedInputs,
 } from "./licenses.ts";
+import { narrowImports } from "./narrow_imports.ts";
 import { buildPage, PAGE_MODULE } from "./page.ts";
 import { linesOnly } from "./source_lines.ts";
 
@@ -100,6 +101,7 @@ export const BUNDLE_INPUTS = [
   "tools/bundle.ts",
   "tools/deferred_modules.ts",
   "tools/licenses.ts",
+  "tools/narrow_imports.ts",
   "tools/page.ts",
   "tools/paths.ts",
   "tools/source_lines.ts",
@@ -163,7 +165,7 @@ export async function bundleWithPackages(
       minifyIdentifiers: shortNames,
       sourcemap: "linked",
       sourcesContent: false,
-      plugins: [requiredNodeModules, smallPackages, embeddedPage(root, pageInputs)],
+      plugins: [requiredNodeModules, narrowImports, smallPackages, embeddedPage(root, pageInputs)],
       logLevel: "warning",
     });
     const packages = packagesOf(root, usedInputs(result.metafile).concat(pageInputs));
