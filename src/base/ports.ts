@@ -23,9 +23,10 @@ export interface Clock {
   after(delayMs: number, run: () => void): Timer;
   /**
    * Runs every `intervalMs`. Runs that were missed while the process was paused are skipped.
-   * Otherwise a burst of ticks would look like a long silence of the other nodes.
+   * Otherwise a burst of ticks would look like a long silence of the other nodes. With `mayWait`, a
+   * run may be up to half an interval late, so that an idle process wakes once for several timers.
    */
-  every(intervalMs: number, run: () => void): Timer;
+  every(intervalMs: number, run: () => void, options?: { readonly mayWait?: boolean }): Timer;
   /** Runs at the end of this loop turn, when all input that has arrived is handled. */
   soon(run: () => void): void;
   /** Resolves in a later loop turn, so that long computations do not block input and output. */

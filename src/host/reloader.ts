@@ -39,7 +39,7 @@ export class FileChangeReloader {
       for (const group of this.#groups) {
         void group.haveChanged().then((haveChanged) => haveChanged && this.#reload?.());
       }
-    });
+    }, { mayWait: true });
   }
 
   stop(): void {

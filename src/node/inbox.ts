@@ -27,8 +27,11 @@ export class Inbox {
         const sender = { id: from, directory: links.directoryOf(from) ?? "" };
         return void forks.received({ ...message.history, from: sender });
       }
-      case "raft":
-        return this.#loop.input(() => this.#onRaft(message.message));
+      case "raft": {
+        const { kind } = message.message;
+        const isHeartbeat = kind === "heartbeat" || kind === "heartbeatResponse";
+        return this.#loop.input(() => this.#onRaft(message.message), { isHeartbeat });
+      }
       case "forward":
         return this.#loop.input(() => writes.onForward(from, message));
       case "forwardReply":

@@ -14,7 +14,6 @@ import {
   limits,
   type Result,
   sleep,
-  type Timer,
   untilDeadline,
 } from "../base/mod.ts";
 import {
@@ -31,6 +30,7 @@ import type { LogDamage, Message } from "../raft/mod.ts";
 import type { LoopControl } from "./core/context.ts";
 import { failures } from "./core/failures.ts";
 import type { NodeHaltOptions, NodeOptions } from "./core/options.ts";
+import { RESTING_TICKS_MAX, type Tick, Ticker } from "./core/ticker.ts";
 import type { Failure } from "./core/types.ts";
 import { finishRequests, needsBalancerNotice } from "./departure/shutdown.ts";
 import { damageAdviceText } from "./integrity/advice.ts";
@@ -46,7 +46,7 @@ export class Loop implements LoopControl {
   /** Notifies its listeners once per turn in which entries were applied. */
   readonly advances = new ChangeNotifier();
   readonly #options: NodeOptions;
-  readonly #ticker: Timer;
+  readonly #ticker: Ticker;
   readonly #replay = Promise.withResolvers<void>();
   /** The commit index at startup, up to which the log is replayed. Infinity after the replay. */
   #replayEnd: number;
@@ -65,7 +65,13 @@ export class Loop implements LoopControl {
     this.parts = createParts(options, started, this);
     this.#replayEnd = this.parts.raft.commit;
     started.directory.forgetRecovered();
-    this.#ticker = options.ports.clock.every(this.parts.tickMs, () => this.#tick());
+    this.#ticker = new Ticker({
+      clock: options.ports.clock,
+      tickMs: this.parts.tickMs,
+      heartbeatTicks: this.parts.raft.heartbeatTicks,
+      isIdle: () => this.#isIdle,
+      onTick: (tick) => this.#tick(tick),
+    });
     this.schedule();
   }
 
@@ -144,9 +150,10 @@ export class Loop implements LoopControl {
 
   // --- Turns -------------------------------------------------------------------------------------
 
-  /** Runs `act`, which passes input to Raft, and schedules a turn. */
-  input(act: () => void): void {
+  /** Runs `act`, which passes input to Raft, and schedules a turn. A heartbeat ends no rest. */
+  input(act: () => void, { isHeartbeat = false } = {}): void {
     if (this.#stopped) return;
+    if (!isHeartbeat) this.#ticker.wake();
     act();
     this.schedule();
   }
@@ -207,10 +214,18 @@ export class Loop implements LoopControl {
     });
   }
 
-  #tick(): void {
+  get #isIdle(): boolean {
+    const { raft, replica, serving, space, writes, reads, cleaner, snapshots } = this.parts;
+    const { expirer, tickMs } = this.parts;
+    return raft.isIdle && writes.count === 0 && reads.count === 0 && replica.isCurrent &&
+      serving.inability === null && !space.isTight && !cleaner.isRunning && snapshots.isIdle &&
+      !expirer.isDueWithin(RESTING_TICKS_MAX * tickMs);
+  }
+
+  #tick({ count, isBackgroundDue, lateMs }: Tick): void {
     const { parts } = this;
     const now = this.#options.ports.clock.now();
-    parts.collector.ticked(now);
+    parts.collector.ticked(now, lateMs);
     parts.hangs.tick();
     const { copyRefusal } = parts.links;
     if (copyRefusal !== null) {
@@ -220,7 +235,13 @@ export class Loop implements LoopControl {
       );
     }
     const progress = parts.links.takeProgress();
-    this.#tickConsensus(progress);
+    this.#tickConsensus(progress, count);
+    if (!isBackgroundDue) {
+      // Only a leader has something to send. Its expirer would take a missed tick for a pause.
+      if (parts.raft.role !== "leader") return;
+      parts.expirer.tick();
+      return this.schedule();
+    }
     // `members`, `forks` and `digests` look for problems. `serving` runs after them, and reacts by
     // halting the node or beginning an outage. A halt skips the rest of the tick.
     for (const part of [parts.members, parts.forks, parts.digests, parts.serving]) {
@@ -243,12 +264,12 @@ export class Loop implements LoopControl {
    * Ticks Raft. A long message delays the heartbeats queued behind it, so a healthy peer could time
    * out. To prevent that, Raft is first told which peers are still sending or receiving one.
    */
-  #tickConsensus({ to, from }: LinkProgress): void {
+  #tickConsensus({ to, from }: LinkProgress, count: number): void {
     const { raft, largeDeletes, writes } = this.parts;
     for (const peer of to) raft.transferring(peer, "to");
     for (const peer of from) raft.transferring(peer, "from");
     largeDeletes.tick();
-    raft.tick();
+    for (let left = count; left > 0; left--) raft.tick();
     writes.tick();
   }
 
@@ -343,7 +364,7 @@ export class Loop implements LoopControl {
       this.parts;
     if (this.#stopped) return await this.#closed.promise;
     this.#stopped = true;
-    this.#ticker.cancel();
+    this.#ticker.stop();
     this.#replay.resolve();
     writes.close();
     reads.failAll(failures.stopping(raft.leader));

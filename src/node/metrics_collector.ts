@@ -38,7 +38,6 @@ import type { ClusterTime } from "./time/cluster_time.ts";
 import type { Writes } from "./writes/writes.ts";
 
 type Context = NodeContext & HistoryStatusContext & {
-  readonly tickMs: number;
   readonly applier: Applier;
   readonly writes: Writes;
   readonly reads: Reads;
@@ -77,7 +76,6 @@ export class NodeMetricsCollector {
   readonly #recentLoopDelayMs = new RecentHistogram(this.#loopDelayMs);
   readonly #recentSyncMs: RecentHistogram;
   #periodStartedAt: number;
-  #tickDueAt: number;
   /** The role and leader that were logged last. */
   #logged: { role: Role | null; leader: NodeId | null } = { role: null, leader: null };
   /** The last known leader. It may be this node. */
@@ -89,17 +87,12 @@ export class NodeMetricsCollector {
     this.#resources = new Resources(context.node);
     this.#startedAt = this.#periodStartedAt = context.clock.now();
     this.#startedAtWall = context.clock.wallTime();
-    this.#tickDueAt = this.#startedAt + context.tickMs;
     this.#recentSyncMs = new RecentHistogram(context.directory.wal.meters.syncMs);
   }
 
-  /** Called at each tick. Records how late the timer fired, which is the event loop's delay. */
-  ticked(nowMs: number): void {
-    const { tickMs } = this.#context;
-    this.#loopDelayMs.observe(Math.max(0, nowMs - this.#tickDueAt));
-    // Predicts the next tick as `Clock.every` schedules it: at a fixed rate, skipping missed ticks.
-    const nextDueAt = this.#tickDueAt + tickMs;
-    this.#tickDueAt = nextDueAt > nowMs ? nextDueAt : nowMs + tickMs;
+  /** Called at each tick. How late its timer has fired is the event loop's delay. */
+  ticked(nowMs: number, lateMs: number): void {
+    this.#loopDelayMs.observe(lateMs);
     if (nowMs - this.#periodStartedAt < PERIOD_MS) return;
     this.#periodStartedAt = nowMs;
     this.#recentLoopDelayMs.startPeriod();

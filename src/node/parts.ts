@@ -23,6 +23,7 @@ import { Proposals } from "./core/proposals.ts";
 import { Reads } from "./core/reads.ts";
 import { Relay } from "./core/relay.ts";
 import { ReplicaState } from "./core/replica_state.ts";
+import { RESTING_TICKS_MAX } from "./core/ticker.ts";
 import { Drain } from "./departure/drain.ts";
 import { LeaderPriority } from "./departure/leader_priority.ts";
 import { StateDigestComparer } from "./integrity/digests.ts";
@@ -95,7 +96,7 @@ export function createParts(
   const reads = new Reads();
   const proposals = new Proposals();
   const memory = new MemoryReleaseScheduler(node.ports, node.storage.memoryBytes);
-  const hangs = new HangDetector(clock, tickMs);
+  const hangs = new HangDetector(clock, RESTING_TICKS_MAX * tickMs);
   const serving = new Serving({ node, clock, raft, halt, isStopped, reads, proposals });
   const hooks: ApplierHooks = {
     onApplied: (entry, outcome) => {

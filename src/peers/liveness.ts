@@ -41,7 +41,9 @@ export class Liveness {
   constructor(options: LivenessOptions) {
     this.#options = options;
     this.#bytesRead = options.bytesRead();
-    this.#timer = options.clock.every(limits.linkPingIntervalMs, () => this.#turn());
+    this.#timer = options.clock.every(limits.linkPingIntervalMs, () => this.#turn(), {
+      mayWait: true,
+    });
   }
 
   get lost(): boolean {

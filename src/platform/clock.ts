@@ -2,12 +2,10 @@
 
 import { uptime } from "node:os";
 import { setImmediate } from "node:timers";
-import type { Clock, Timer } from "../base/mod.ts";
+import type { Clock } from "../base/mod.ts";
 import { hasDenoPermission } from "./calls.ts";
+import { after, every } from "./intervals.ts";
 import { createFairYield } from "./workarounds/event_loop.ts";
-
-/** The longest delay that `setTimeout` supports. With a longer one it would fire at once. */
-const DELAY_MS_MAX = 2 ** 31 - 1;
 
 export function systemClock(): Clock {
   return {
@@ -16,10 +14,7 @@ export function systemClock(): Clock {
     ...hasDenoPermission({ name: "sys", kind: "osUptime" }) && {
       sleptMs: createSuspendTimeMeter(() => uptime() * 1000, () => performance.now()),
     },
-    after: (delayMs, run) => {
-      const id = setTimeout(run, Math.min(delayMs, DELAY_MS_MAX));
-      return { cancel: () => clearTimeout(id) };
-    },
+    after,
     every,
     soon: (run) => void setImmediate(run),
     yield: createFairYield(),
@@ -44,17 +39,4 @@ export function createSuspendTimeMeter(uptimeMs: () => number, now: () => number
     if (moreMs > 2 * UPTIME_STEP_MS) sleptMs += moreMs - UPTIME_STEP_MS;
     return sleptMs;
   };
-}
-
-/** Runs at a fixed rate without drift. Runs that were missed during a pause are skipped. */
-function every(intervalMs: number, run: () => void): Timer {
-  let due = performance.now() + intervalMs;
-  let id = setTimeout(turn, intervalMs);
-  function turn(): void {
-    const now = performance.now();
-    due = due + intervalMs > now ? due + intervalMs : now + intervalMs;
-    id = setTimeout(turn, due - now); // before `run`, so that `run` may cancel it
-    run();
-  }
-  return { cancel: () => clearTimeout(id) };
 }

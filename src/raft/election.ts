@@ -46,20 +46,24 @@ function campaign(core: Core, kind: { pre: boolean; transfer: boolean }): void {
   core.ticksTimeout = retryTicks(core) + roundTripTicks;
   core.campaign = { ...kind, granted: new Set(), refused: new Set(), ticks };
   if (!kind.pre) core.enterCandidacy();
-  const term = kind.pre ? core.term + 1 : core.term;
-  for (const { id } of core.membership.voters) {
-    if (id === core.id) continue;
-    core.sendAfterWrite.push({
-      kind: "voteRequest",
-      from: core.id,
-      to: id,
-      term,
-      ...kind,
-      last: core.log.last,
-    });
-  }
+  for (const { id } of core.membership.voters) if (id !== core.id) requestVote(core, id, kind);
   // A pre-vote need not be stored. The real vote is counted in `onVoteStored`, when it is durable.
   if (kind.pre) count(core, core.id, true);
+}
+
+function requestVote(
+  core: Core,
+  to: NodeId,
+  { pre, transfer }: { readonly pre: boolean; readonly transfer: boolean },
+): void {
+  const [term, { id: from, log: { last } }] = [pre ? core.term + 1 : core.term, core];
+  core.sendAfterWrite.push({ kind: "voteRequest", from, to, term, pre, transfer, last });
+}
+
+/** Repeats a pre-vote that could not reach `peer`, as when all nodes start at about the same time. */
+export function onLinkUp(core: Core, peer: NodeId): void {
+  const { campaign: current, membership: { voters } } = core;
+  if (current?.pre && voters.some(({ id }) => id === peer)) requestVote(core, peer, current);
 }
 
 /**

@@ -12,6 +12,7 @@ import { Core, type LogDamage, type RaftOptions } from "./core.ts";
 import {
   hasLiveLeader,
   onLinkLost,
+  onLinkUp,
   onTimeoutNow,
   onVoteReply,
   onVoteRequest,
@@ -306,11 +307,12 @@ export class Raft {
 
   /**
    * Reports that the link to `peer` is up, so that a leader probes its log without delay, and a
-   * follower repeats a read request that may have been dropped.
+   * follower or candidate repeats a request that may have been dropped.
    */
   connected(peer: NodeId): void {
     if (peer === this.#core.leader) this.#core.reads.restart = true;
     this.#core.leadership?.progress.get(peer)?.heartbeat(this.#core.log.last.index);
+    onLinkUp(this.#core, peer);
   }
 
   /**
@@ -497,6 +499,23 @@ export class Raft {
   get hearsMajority(): boolean {
     const { leadership, options: { electionTicks } } = this.#core;
     return leadership !== null && hasHeardFromMajority(this.#core, leadership, electionTicks / 2);
+  }
+
+  get heartbeatTicks(): number {
+    return this.#core.options.heartbeatTicks;
+  }
+
+  /** Whether nothing but heartbeats is under way, and those arrive on time. */
+  get isIdle(): boolean {
+    const { log, commit, applied, reads, leadership, leader, ticksQuiet, options } = this.#core;
+    if (commit < log.last.index || applied < commit || this.isStoring) return false;
+    if (reads.flight !== null || reads.joined) return false;
+    const silentTicksMax = 2 * options.heartbeatTicks;
+    if (leadership === null) return leader !== null && ticksQuiet <= silentTicksMax;
+    for (const { matched, ticksSilent } of leadership.progress.values()) {
+      if (matched < commit || ticksSilent > silentTicksMax) return false;
+    }
+    return leadership.transfer === null;
   }
 
   // --- Internals --------------------------------------------------------------------------------

@@ -148,7 +148,7 @@ export class ClusterTls implements NodeTlsAuthorityState {
   start(port: TlsPort | undefined): void {
     const { replica, ports: { clock } } = this.#options;
     this.#port = port;
-    const timer = clock.every(CHECK_INTERVAL_MS, () => this.#review());
+    const timer = clock.every(CHECK_INTERVAL_MS, () => this.#review(), { mayWait: true });
     const unlisten = replica.advances.listen(() => {
       if (replica.state.recordsVersion !== this.#recordsVersion) this.#review();
     });

@@ -184,7 +184,7 @@ export async function serveConnections(options: ConnectionOptions): Promise<Conn
     wasSkipped = !wasSkipped && clock.now() > sweptAt + SWEEP_INTERVAL_MS + PAUSE_MS;
     sweptAt = clock.now();
     if (!wasSkipped) connections.expire(sweptAt);
-  });
+  }, { mayWait: true });
   const close = (): void => {
     listener.close();
     sweep.cancel();

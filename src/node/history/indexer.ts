@@ -8,13 +8,15 @@ import type { HistoryLimits } from "./limits.ts";
 
 type Context = NodeContext & { readonly historyLimits: HistoryLimits };
 
+/** After a start, the election and the first requests need the processor more than a long history. */
+const AFTER_START_MS = 1_500;
 /** The pause after an attempt that has failed, as for a lack of file descriptors. */
 const RETRY_MS = 1_000;
 const MERGED = rareBranch("history: runs merged");
 
 export class HistoryIndexer {
   readonly #context: Context;
-  #dueAt = 0;
+  #dueAt: number | undefined;
 
   constructor(context: Context) {
     this.#context = context;
@@ -23,6 +25,7 @@ export class HistoryIndexer {
   tick(): void {
     const { clock, state, historyLimits } = this.#context;
     const { history } = state();
+    this.#dueAt ??= clock.now() + (history.isMeasured ? 0 : AFTER_START_MS);
     if (clock.now() < this.#dueAt) return;
     if (history.isMeasured && !(history.index.isBehind && historyLimits.hasRoomForIndex)) return;
     this.#dueAt = Infinity;

@@ -30,6 +30,15 @@ export class Expirer {
     if (this.#review() && !this.#busy) void this.#removeAll();
   }
 
+  /** Whether this node leads, and an item or a lease expires within `ms`. */
+  isDueWithin(ms: number): boolean {
+    const { time, raft, state } = this.#context;
+    if (raft.role !== "leader" || !time.isKnown) return false;
+    const atMs = time.nowMs() + ms;
+    const [lease] = state().leases.due(atMs);
+    return state().nextExpiryMs <= atMs || lease !== undefined;
+  }
+
   /** Returns whether this node is an up-to-date leader. If so, updates leases' grace periods. */
   #review(): boolean {
     const { time, raft, state } = this.#context;

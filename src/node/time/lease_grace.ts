@@ -22,6 +22,7 @@
 
 import { limits, TIME_CORRECTION_FORMAT_LEVEL } from "../../base/mod.ts";
 import { type Lease, SettingRecord, type Write } from "../../kv/mod.ts";
+import { RESTING_TICKS_MAX } from "../core/ticker.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { Serving } from "../serving/serving.ts";
 import type { ClusterRoom } from "../space/cluster_room.ts";
@@ -160,7 +161,10 @@ export class LeaseGrace {
   #countTime(nowMs: number, isNew: boolean): void {
     const { raft, node, room, serving, tickMs } = this.#context;
     const silenceMs = node.timing.electionTimeoutMs / 2;
-    const delayMsMax = Math.min(silenceMs, Math.max(DELAY_MS_MAX, 2 * tickMs));
+    const delayMsMax = Math.min(
+      silenceMs,
+      Math.max(DELAY_MS_MAX, (RESTING_TICKS_MAX + 1) * tickMs),
+    );
     const isRefusing = (room.refusal ?? serving.outage ?? serving.lackOfVoters) !== null;
     const delay = (reason: string, sinceMs: number) =>
       nowMs - sinceMs > delayMsMax && { reason, sinceMs };

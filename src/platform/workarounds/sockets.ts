@@ -10,6 +10,7 @@
 import type { Server, Socket } from "node:net";
 import { setImmediate } from "node:timers";
 import type { Address } from "../../base/mod.ts";
+import { every } from "../intervals.ts";
 
 /** The event just before a guarded socket is destroyed. */
 const DESTROYING = "keva:destroying";
@@ -30,14 +31,14 @@ type Internals = {
  * Returns the function to call before the server is closed.
  */
 export function keepAccepting(server: Server): () => void {
-  const retries = setInterval(() => {
+  const retries = every(ACCEPT_RETRY_MS, () => {
     const handle = (server as Internals)._handle;
     if (!handle) return;
     handle.onread ??= () => {}; // readStart() fails without a callback
     handle.readStart?.();
     handle.readStop?.();
-  }, ACCEPT_RETRY_MS);
-  return () => clearInterval(retries);
+  }, { mayWait: true });
+  return () => retries.cancel();
 }
 
 /** Makes `socket` safe to destroy at any time. If `waits()` is true, destroying waits a turn. */

@@ -198,7 +198,7 @@ export class WatchStream<W extends RangeWatchRequest> {
     this.#options = options;
     this.#permissions = permissions;
     this.#waiter = new Waiter(options);
-    this.#timer = options.clock.every(TICK_MS, () => this.#tick());
+    this.#timer = options.clock.every(TICK_MS, () => this.#tick(), { mayWait: true });
     options.quietWatches.streams.add(this);
   }
 

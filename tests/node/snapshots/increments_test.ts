@@ -142,6 +142,16 @@ Deno.test("the log replaces an increment that is damaged, or whose files are", a
   }
 });
 
+Deno.test("the history is read and indexed only after the first requests of a start", async () => {
+  const cluster = await withCheckpoint();
+  await untilIncrement(cluster);
+  await restart(cluster);
+  const { history } = cluster.node("n1").state;
+  await cluster.clock.advance(500);
+  assert.equal(history.isMeasured, false);
+  await cluster.clock.until(() => history.isMeasured);
+});
+
 Deno.test("no increment is written without the history since the checkpoint", async () => {
   const cluster = await withCheckpoint({ historyBytes: 1 });
   for (let at = 0; at < 100; at++) await put(cluster, "key 1");

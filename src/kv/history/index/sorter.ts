@@ -97,22 +97,12 @@ export class ChangeSorter {
     keys: Uint8Array,
     { from, to, depth }: { from: number; to: number; depth: number },
   ): void {
+    const [lowest, highest] = this.#findDigits(keys, { from, to, depth });
+    if (lowest === highest) return void this.#parts.push(from, to, depth + 1);
     const order = this.#order;
     const spare = this.#spare;
     const digits = this.#digits;
     const counts = this.#counts;
-    const starts = this.#starts;
-    let lowest = DIGITS;
-    let highest = 0;
-    for (let at = from; at < to; at++) {
-      const one = spare[at] = order[at] as number;
-      const offset = (starts[one] as number) + depth;
-      const digit = offset < (starts[one + 1] as number) ? (keys[offset] as number) + 1 : 0;
-      digits[at] = digit;
-      if (digit < lowest) lowest = digit;
-      if (digit > highest) highest = digit;
-    }
-    if (lowest === highest) return void this.#parts.push(from, to, depth + 1);
     for (let digit = lowest; digit <= highest; digit++) counts[digit] = 0;
     for (let at = from; at < to; at++) (counts[digits[at] as number] as number)++;
     // Each count becomes the start of its part. The lowest digit ends up on top of the stack.
@@ -124,6 +114,31 @@ export class ChangeSorter {
     for (let at = from; at < to; at++) {
       order[(counts[digits[at] as number] as number)++] = spare[at] as number;
     }
+  }
+
+  /**
+   * Fills `#digits` and `#spare` for a part, and returns its lowest and highest digit. It is a method
+   * of its own, because V8 compiles a long loop before the code after it has ever run.
+   */
+  #findDigits(
+    keys: Uint8Array,
+    { from, to, depth }: { from: number; to: number; depth: number },
+  ): [number, number] {
+    const order = this.#order;
+    const spare = this.#spare;
+    const digits = this.#digits;
+    const starts = this.#starts;
+    let lowest = DIGITS;
+    let highest = 0;
+    for (let at = from; at < to; at++) {
+      const one = spare[at] = order[at] as number;
+      const offset = (starts[one] as number) + depth;
+      const digit = offset < (starts[one + 1] as number) ? (keys[offset] as number) + 1 : 0;
+      digits[at] = digit;
+      if (digit < lowest) lowest = digit;
+      if (digit > highest) highest = digit;
+    }
+    return [lowest, highest];
   }
 
   /** All changes in this part of `#order` have the same key. */
