@@ -5,7 +5,11 @@ import { tryOrUndefined } from "../calls.ts";
 const SHELL = /\/((ba|da|a|k|z)?sh|busybox)$/;
 const SIGTERM_BIT = 1 << 14;
 /** The words with which scripts stop a command, as in `kill $!` or `nginx -s quit`. */
-const STOPPING_WORD = /(?<![\w-])(p?kill(all)?|stop|quit|shutdown)(?![\w-])/i;
+const STOPPING_WORD = /\b(p?kill(all)?|stop|quit|shutdown)\b/i;
+/** An option of a server, such as `--shutdown-timeout`. `--stop` alone is an order. */
+const LONG_OPTION = /\s--\w+-[\w-]+/g;
+/** These options of a shell take the next word, as in `-euo pipefail`. */
+const OPTION_WITH_VALUE = /^([-+][a-zA-Z]*[oO]|--rcfile|--init-file)$/;
 /** Comments, and what a script prints. */
 const PROSE = /^\s*#.*|\b(echo|printf) +("[^"`\n]*"|'[^'\n]*')/gm;
 const SOURCES_FILE = /(^|[;&|])\s*(\.|source)\s/m;
@@ -27,7 +31,7 @@ export function kindOf(pid: number): ProcessKind | undefined {
   if (!SHELL.test(path)) return "program";
   const caught = parseInt(/^SigCgt:.*(\w{4})$/m.exec(read(`/proc/${pid}/status`))?.[1] ?? "0", 16);
   if (!(caught & SIGTERM_BIT)) return "script";
-  const text = textOf(pid)?.replace(PROSE, "");
+  const text = textOf(pid)?.replace(PROSE, "").replace(LONG_OPTION, "");
   return text === undefined || mayStopCommands(text) ? "stoppingScript" : "script";
 }
 
@@ -40,7 +44,9 @@ function mayStopCommands(text: string): boolean {
 /** Undefined if the script cannot be read again, as when it has come through a pipe. */
 function textOf(pid: number): string | undefined {
   const words = read(`/proc/${pid}/cmdline`).split("\0").slice(1);
-  const operandAt = words.findIndex((word) => !word.startsWith("-"));
+  const operandAt = words.findIndex((word, at) =>
+    !/^[-+]/.test(word) && !OPTION_WITH_VALUE.test(words[at - 1] ?? "")
+  );
   const isInline = words.slice(0, operandAt).some((word) => COMMAND_OPTION.test(word));
   const inline = isInline ? words.slice(operandAt, operandAt + 1) : [];
   const texts = [...inline, ...scriptFilesOf(pid).map(read)];
