@@ -237,6 +237,8 @@ export class Loop implements LoopControl {
     const progress = parts.links.takeProgress();
     this.#tickConsensus(progress, count);
     if (!isBackgroundDue) {
+      // It keeps its own time for looking whether the data directory is still there.
+      parts.scrubber.tick();
       // Only a leader has something to send. Its expirer would take a missed tick for a pause.
       if (parts.raft.role !== "leader") return;
       parts.expirer.tick();

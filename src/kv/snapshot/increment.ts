@@ -19,7 +19,7 @@ import {
   ok,
   type Result,
 } from "../../base/mod.ts";
-import type { ValueStore } from "../../values/mod.ts";
+import type { ValueStore, Wanted } from "../../values/mod.ts";
 import { ReplicatedData } from "../data.ts";
 import { ChangeBlock, endOf, type StoredChange } from "../history/change_block.ts";
 import { ChangeSorter } from "../history/index/sorter.ts";
@@ -45,6 +45,11 @@ export type IncrementSources<E> = {
   /** The index of the last entry that the checkpoint contains. */
   readonly checkpointIndex: Revision;
   readonly increment: SnapshotDataSource<E>;
+  /**
+   * Whether to verify the values that were written after the checkpoint. Applying the log would make
+   * them anew, so a node that cannot get a damaged one from a peer must do that instead.
+   */
+  readonly checksValues: boolean;
 };
 
 export type LoadedIncrement = {
@@ -69,7 +74,7 @@ export async function loadIncrement<E>(
 
 async function loadInto<E>(
   data: ReplicatedData,
-  { checkpoint, checkpointIndex, increment }: IncrementSources<E>,
+  { checkpoint, checkpointIndex, increment, checksValues }: IncrementSources<E>,
   options: ReadOptions,
 ): Promise<Result<LoadedIncrement, E | string>> {
   const places = new CheckpointReader(data);
@@ -81,7 +86,7 @@ async function loadInto<E>(
   );
   if (!digest.ok) return digest;
   const merge = new ItemMerge(data, places, checkpointIndex);
-  const changes = await merge.readHistory(options);
+  const changes = await merge.readHistory({ ...options, checksValues });
   if (!changes.ok) return changes;
   const merged = await readAll(checkpoint, merge, options);
   if (!merged.ok) return merged;
@@ -115,7 +120,9 @@ class ItemMerge {
   }
 
   /** Reads and sorts the changes after the checkpoint, and returns their number. */
-  async readHistory({ pause }: ReadOptions): Promise<Result<number, string>> {
+  async readHistory(
+    { pause, checksValues }: ReadOptions & { checksValues: boolean },
+  ): Promise<Result<number, string>> {
     const [{ history, isComplete }, index] = [this.#places, this.#checkpointIndex];
     if (history === undefined || history.floor > index || !isComplete) {
       return err("the history does not have all changes after the checkpoint");
@@ -124,18 +131,16 @@ class ItemMerge {
     const sorter = new ChangeSorter();
     let count = 0;
     for (let at = 0; at < stored.length; at += BLOCKS_PER_READ) {
-      // Nothing can be repaired before the node runs.
-      const read = await this.#data.files.store.readAll(
-        stored.slice(at, at + BLOCKS_PER_READ),
-        "peer",
-      );
-      if (!read.ok) return err(`${read.error.path}: ${read.error.reason}`);
+      const read = await this.#read(stored.slice(at, at + BLOCKS_PER_READ));
+      if (!read.ok) return read;
       for (const block of read.value.map((bytes) => new ChangeBlock(bytes))) {
         const first = block.firstAfter(endOf(index));
         sorter.add(block, first, block.length);
         count += block.length - first;
+        const checked = checksValues ? await this.#read(writtenPlaces(block, first)) : ok();
+        if (!checked.ok) return checked;
+        await pause(0);
       }
-      await pause(0);
     }
     const sorting = sorter.drainLast((block, at) => {
       this.#blocks.push(block);
@@ -169,6 +174,12 @@ class ItemMerge {
       if (!(error instanceof DecodeError)) throw error;
       return err(error.message);
     }
+  }
+
+  /** Reads as for a peer, which means without a repair, because the node does not run yet. */
+  async #read(places: readonly Wanted[]): Promise<Result<Uint8Array[], string>> {
+    const read = await this.#data.files.store.readAll(places, "peer");
+    return read.ok ? read : err(`${read.error.path}: ${read.error.reason}`);
   }
 
   readonly #decoders: Readonly<Record<number, (reader: ByteReader) => void>> = {
@@ -217,4 +228,14 @@ class ItemMerge {
     this.#places.put(stored, false);
     if (stored.expiresMs !== 0) data.restoreExpiry(stored.key, stored.expiresMs);
   }
+}
+
+/** The values that the changes from `first` on have written, to be verified and not kept. */
+function writtenPlaces(block: ChangeBlock, first: number): Wanted[] {
+  const places: Wanted[] = [];
+  for (let at = first; at < block.length; at++) {
+    const { file = 0, offset = 0, length = 0, check = 0 } = block.change(at).item ?? {};
+    if (length > 0) places.push({ file, offset, length, check, keptBytesMax: 0 });
+  }
+  return places;
 }

@@ -10,8 +10,8 @@ import type { Clock, Timer } from "../../base/mod.ts";
 const IDLE_TICKS = 20;
 /** While it rests, the timer fires for so many ticks at once, if that delays no heartbeat. */
 export const RESTING_TICKS_MAX = 2;
-/** While it rests, the background parts run once in so many ticks. */
-const BACKGROUND_TICKS = 10;
+/** While it rests, the background parts run at least this often, unless a tick takes longer. */
+const BACKGROUND_MS = 500;
 
 export type Tick = {
   /** How many ticks of Raft have passed. */
@@ -65,11 +65,13 @@ export class Ticker {
     if (!isIdle()) this.wake();
     const count = this.#count;
     const isResting = (this.#idleTicks += count) > IDLE_TICKS;
-    const isBackgroundDue = !isResting || (this.#backgroundTicks += count) >= BACKGROUND_TICKS;
+    const mayDouble = heartbeatTicks % RESTING_TICKS_MAX === 0 &&
+      RESTING_TICKS_MAX * tickMs <= BACKGROUND_MS;
+    if (isResting && count === 1 && mayDouble) this.#setTimer(RESTING_TICKS_MAX);
+    this.#backgroundTicks += count;
+    const isBackgroundDue = !isResting ||
+      (this.#backgroundTicks + this.#count) * tickMs > BACKGROUND_MS;
     if (isBackgroundDue) this.#backgroundTicks = 0;
-    if (isResting && count === 1 && heartbeatTicks % RESTING_TICKS_MAX === 0) {
-      this.#setTimer(RESTING_TICKS_MAX);
-    }
     onTick({ count, isBackgroundDue, lateMs });
   }
 

@@ -96,6 +96,7 @@ export class StateLoader implements RecoveryLoader {
           checkpoint: checkpoint.value,
           checkpointIndex: snapshot.index,
           increment: increment.value,
+          checksValues: increment.value.ref.membership.voters.length === 1,
         },
         {
           hash: this.#options.ports.hash,

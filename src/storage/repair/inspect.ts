@@ -31,6 +31,7 @@ import {
   segmentSequence,
 } from "../format/segment.ts";
 import { SnapshotDecoder, type SnapshotPart, snapshotPosition } from "../format/snapshot_file.ts";
+import { incrementPosition } from "../snapshots/increments.ts";
 import { type DurableLogEnd, readDurableLogEnd } from "../wal/synced_end.ts";
 import {
   appendErrorDetail,
@@ -188,8 +189,12 @@ export function inspectSnapshot(options: InspectOptions): void {
   const file = opened.value;
   const size = tryDisk(() => file.size());
   print(`snapshot ${path}, ${size.ok ? size.value : "unknown"} bytes`);
-  const named = snapshotPosition(baseName(path));
-  if (named === undefined) print("  its name is not the name of a snapshot");
+  const name = baseName(path);
+  if (incrementPosition(name) !== undefined) {
+    print("  it is an increment, which has no items, and only makes a start quicker");
+  } else if (snapshotPosition(name) === undefined) {
+    print("  its name is not the name of a snapshot");
+  }
   const decoder = new SnapshotDecoder(file, hash);
   for (;;) {
     const offset = decoder.offset;

@@ -17,8 +17,8 @@ async function resting(): Promise<{ cluster: SimCluster; leader: string }> {
 
 /** Counts how often the timer of a node fires in `ms`, and how often its background parts run. */
 async function countTicks(cluster: SimCluster, id: string, ms: number): Promise<number[]> {
-  const { hangs, scrubber } = cluster.node(id).parts;
-  const counters = [hangs, scrubber].map((part) => {
+  const { hangs, cleaner } = cluster.node(id).parts;
+  const counters = [hangs, cleaner].map((part) => {
     const [counter, tick] = [{ count: 0 }, part.tick.bind(part)];
     part.tick = () => (counter.count++, tick());
     return counter;
@@ -36,6 +36,12 @@ Deno.test("an idle node wakes once for each heartbeat, until there is a write", 
     assert.deepEqual(await countTicks(cluster, id, 10 * TICK_MS), [10, 10]);
   }
   assert.equal(cluster.node(leader).status().term, term);
+});
+
+Deno.test("a long election timeout does not make a resting node's background work rarer", async () => {
+  const cluster = await SimCluster.started({ nodes: 1, electionTimeoutMs: 10 * TIMEOUT_MS });
+  await cluster.clock.advance(60_000);
+  assert.deepEqual(await countTicks(cluster, "n1", 5_000), [10, 10]);
 });
 
 Deno.test("resting followers wait a whole election timeout, and no longer than others", async () => {

@@ -3,7 +3,10 @@
 import assert from "node:assert/strict";
 import { EMPTY, latin1Text, LEVELS, utf8 } from "../../../src/base/mod.ts";
 import { cleanFile, type Command, type Lifetime } from "../../../src/kv/mod.ts";
+import { nativeHash } from "../../../src/platform/mod.ts";
 import { nobody, Service } from "../../../src/service/mod.ts";
+import { inspectSnapshot } from "../../../src/storage/repair/inspect.ts";
+import { valueFileName } from "../../../src/values/mod.ts";
 import { SimCluster, type SimClusterOptions, VALUES } from "../../support/sim_cluster.ts";
 import { valueOf } from "../../support/value_of.ts";
 
@@ -87,6 +90,10 @@ async function restart(cluster: SimCluster, meanwhile = () => {}): Promise<strin
   return cluster.logged.get("n1")!.join("\n");
 }
 
+function pathOf(file: number): string {
+  return `${VALUES}/${valueFileName(file)}`;
+}
+
 function incrementsOf(cluster: SimCluster): string[] {
   return cluster.disk("n1").list(SNAPSHOTS).filter((name) => name.includes("increment"));
 }
@@ -123,7 +130,6 @@ Deno.test("the log replaces an increment that is damaged, or whose files are", a
   const newestValueFiles = (cluster: SimCluster) => {
     const { state, parts: { directory } } = cluster.node("n1");
     const isNew = (file: number) => !directory.snapshots.valueFiles().has(file);
-    const pathOf = (file: number) => `${VALUES}/${String(file).padStart(10, "0")}.values`;
     const { file, offset } = state.history.blocks.at(-1)!;
     return { values: state.files.live().filter(isNew).map(pathOf), history: pathOf(file), offset };
   };
@@ -140,6 +146,25 @@ Deno.test("the log replaces an increment that is damaged, or whose files are", a
     });
     assert.match(logged, /increment not used; the log replaces it/, damage);
   }
+});
+
+Deno.test("a single node computes a damaged value again from its log", async () => {
+  const cluster = await withCheckpoint();
+  // The first append makes the node take a checkpoint, and then it takes none for a minute.
+  for (const text of ["first", "second"]) {
+    const step = {
+      kind: "append",
+      key: utf8("key 1"),
+      value: utf8(text),
+      bytesMax: 1_000,
+    } as const;
+    await execute(cluster, { checks: [], steps: [step], elseSteps: [] });
+    await cluster.clock.advance(1_000);
+  }
+  await untilIncrement(cluster);
+  const { file, offset } = cluster.node("n1").state.find(utf8("key 1"))!;
+  const logged = await restart(cluster, () => cluster.disk("n1").corrupt(pathOf(file), offset, 1));
+  assert.match(logged, /increment not used.*do not match their check/);
 });
 
 Deno.test("the history is read and indexed only after the first requests of a start", async () => {
@@ -166,6 +191,14 @@ Deno.test("two increments are kept, until a checkpoint or an erasure", async () 
     await untilIncrement(cluster);
   }
   assert.equal(incrementsOf(cluster).length, 2);
+  const [lines, path] = [[] as string[], `${SNAPSHOTS}/${incrementsOf(cluster)[0]}`];
+  inspectSnapshot({
+    disk: cluster.disk("n1"),
+    hash: nativeHash(),
+    path,
+    print: (line) => void lines.push(line),
+  });
+  assert.match(lines[1] ?? "", /it is an increment/);
   const { admin } = new Service({ replica: cluster.node("n1"), clock: cluster.clock });
   const { revision } = valueOf(await cluster.wait(admin.eraseHistory(nobody)));
   await cluster.clock.until(() => cluster.node("n1").status().erasure?.doneRevision === revision);

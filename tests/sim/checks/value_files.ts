@@ -156,6 +156,7 @@ export class ValueFiles {
       checkpoint: valueOf(snapshots.open(position)),
       checkpointIndex: position.index,
       increment: valueOf(increments.open(newest)),
+      checksValues: false,
     }, { hash, pause, values });
     const what = `after a power failure, the increment ${newest.index} of ${id}`;
     if (loaded.ok) return await checkValues(loaded.value.state, what);
