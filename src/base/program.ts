@@ -60,7 +60,11 @@ export type PrepareProgram = (
      * it stays in the session of this process if that has a terminal. Only Linux then finds its
      * processes whose parent has ended.
      */
-    readonly asIfAlone?: { readonly sharesTerminal: boolean };
+    readonly asIfAlone?: {
+      readonly sharesTerminal: boolean;
+      /** Called for each process that gets SIGTERM only after a wait, as "node (pid 7)". */
+      readonly onLateSignal?: (name: string) => void;
+    };
   },
 ) => Promise<Result<GuardedProgram, string>>;
 

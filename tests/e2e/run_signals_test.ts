@@ -309,6 +309,31 @@ for (
   });
 }
 
+runTest("a server that a script has signalled has all of --grace, then a warning", [
+  program("bash", "bash", "-c", ":"),
+], async (t, directory) => {
+  const server = `let at; process.on("SIGTERM", () => {
+    if (at !== undefined) process.exit(console.log("again after", Math.round(performance.now() - at)));
+    at = performance.now();
+  }); console.log("start"); setTimeout(() => {}, 600_000);`;
+  Deno.writeTextFileSync(`${directory}/server.js`, server);
+  const script = "node server.js & trap 'kill $!' TERM; wait";
+  const process = t.keva(["run", "a/", "--grace", "6", "--", "bash", "-c", script]);
+  await process.line(/start/);
+  process.signal("SIGTERM");
+  const [, ms] = await process.line(/again after (\d+)/);
+  assert.ok(Number(ms) > 4_000, `${ms} ms`);
+  await process.line(/sending SIGTERM to node .* raise --grace/);
+});
+
+runTest("a background job that ignores Ctrl-C gets SIGTERM at once", [], async (t) => {
+  const script = "sh -c 'echo start; exec sleep 600' & wait";
+  const process = t.keva(["run", "a/", "--grace", "3600", "--", "sh", "-c", script]);
+  await process.line(/start/);
+  process.signal("SIGINT");
+  await process.end();
+});
+
 runTest("in a terminal, a script that signals its group is restarted", [
   SCRIPT,
 ], async (t, directory) => {

@@ -123,7 +123,15 @@ export class Supervisor {
   async #spawn(variables: Variables): Promise<Run> {
     const { command, graceMs } = this.#options;
     // Under `nohup`, only a session of its own keeps the hang-up from the program.
-    const asIfAlone = { sharesTerminal: !this.#context.ignoresHangUp };
+    const asIfAlone = {
+      sharesTerminal: !this.#context.ignoresHangUp,
+      onLateSignal: (name: string) =>
+        warn(
+          this.#context,
+          `sending SIGTERM to ${name}, which still runs; raise --grace if it was shutting down, ` +
+            "or else start it with exec, so that it gets the signal at once",
+        ),
+    };
     const prepared = await this.#context.prepareProgram({ command, graceMs, asIfAlone });
     if (!prepared.ok) throw cannotRunError(command, { isMissing: false, reason: prepared.error });
     const program = prepared.value;

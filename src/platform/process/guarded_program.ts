@@ -66,8 +66,18 @@ export function createDeadlineProgramRunner(): PrepareProgram {
     if (!guard.ok) return guard;
     const mark = asIfAlone?.sharesTerminal && hasTerminal() ? newMark() : undefined;
     const witness = asIfAlone && await SignalWitness.start(mark === undefined);
-    const stopsChildren = asIfAlone !== undefined;
-    return ok(new Program(guard.value, { command, graceMs, mark, env, witness, stopsChildren }));
+    const [stopsChildren, onLateSignal] = [asIfAlone !== undefined, asIfAlone?.onLateSignal];
+    return ok(
+      new Program(guard.value, {
+        command,
+        graceMs,
+        mark,
+        env,
+        witness,
+        stopsChildren,
+        onLateSignal,
+      }),
+    );
   };
 }
 
@@ -96,6 +106,7 @@ type ProgramOptions = {
   readonly env: Variables;
   readonly witness: SignalWitness | undefined;
   readonly stopsChildren: boolean;
+  readonly onLateSignal: ((name: string) => void) | undefined;
 };
 
 class Program implements GuardedProgram {
@@ -204,9 +215,13 @@ class Program implements GuardedProgram {
     const [tree, { graceMs }] = [this.#processes as ProcessTree, this.#options];
     const kind = kindOf(this.#pid as number);
     this.#kind = kind ?? this.#kind;
-    const mayBeStopping = performance.now() < this.#interruptedAt + graceMs ||
-      (kind === undefined && this.#kind === "stoppingScript");
-    const children = new ProgramChildren(this.#pid as number, { tree, graceMs, mayBeStopping });
+    const children = new ProgramChildren(this.#pid as number, {
+      tree,
+      graceMs,
+      wasInterrupted: performance.now() < this.#interruptedAt + graceMs,
+      hasScriptEnded: kind === undefined && this.#kind === "stoppingScript",
+      onLateSignal: this.#options.onLateSignal,
+    });
     clearInterval(this.#searching);
     if (!this.#stopped) this.#searching = setInterval(() => void children.advance(), SEARCH_MS);
     return this.#children = children;

@@ -70,7 +70,7 @@ export class ProcessTree {
   }
 }
 
-function nameOf(pid: number): string {
+export function nameOf(pid: number): string {
   const name = tryOrUndefined(() => Deno.readTextFileSync(`/proc/${pid}/comm`).trim());
   return name ? `${name} (pid ${pid})` : `pid ${pid}`;
 }

@@ -5,11 +5,11 @@
  */
 
 import { tryOrUndefined } from "../calls.ts";
-import { processesInProc, type ProcessTree } from "./process_family.ts";
-import { kindOf, type ProcessKind } from "./shell_scripts.ts";
+import { nameOf, processesInProc, type ProcessTree } from "./process_family.ts";
+import { ignoresInterrupt, kindOf, type ProcessKind } from "./shell_scripts.ts";
 
 /**
- * A process that may be ending by itself gets SIGTERM after this share of the grace period. That
+ * A process that may be ending without any signal gets SIGTERM after this share of the grace period. That
  * leaves it time to shut down before a service manager with the same timeout kills it.
  */
 const PATIENCE_SHARE = 1 / 2;
@@ -19,33 +19,33 @@ type Processes = ReturnType<typeof processesInProc>;
 type Options = {
   readonly tree: ProcessTree;
   readonly graceMs: number;
-  /** Whether a terminal or the program may have told all processes to stop already. */
-  readonly mayBeStopping: boolean;
+  /** Whether Ctrl-C, or a script that has ended already, may have told all processes to stop. */
+  readonly wasInterrupted: boolean;
+  readonly hasScriptEnded: boolean;
+  /** Called for each process that gets SIGTERM only after a wait. */
+  readonly onLateSignal?: ((name: string) => void) | undefined;
 };
 
 /** Create this before `program` gets SIGTERM, so that commands which a trap starts are left alone. */
 export class ProgramChildren {
   readonly #program: number;
-  readonly #tree: ProcessTree;
-  readonly #graceMs: number;
-  readonly #graceEndsAt: number;
+  readonly #options: Options;
+  readonly #startedAt = performance.now();
   /** The descendants that ran before SIGTERM, and what had started each. */
   readonly #startedBy: ReadonlyMap<number, ProcessKind>;
   /** Those of them that a script above them may stop. */
   readonly #stoppedByScript: ReadonlySet<number>;
-  readonly #mayBeStopping: boolean;
   /** Those of them that were reading the output of another. */
   readonly #readers: ReadonlySet<number>;
+  /** The processes that ran at the first look, if the program had ended by then. */
+  #leftBehind: ReadonlySet<number> | undefined;
   /** When each process is to get SIGTERM, and when it got it. */
   readonly #dueAt = new Map<number, number>();
   readonly #sentAt = new Map<number, number>();
 
-  constructor(program: number, { tree, graceMs, mayBeStopping }: Options) {
-    this.#mayBeStopping = mayBeStopping;
+  constructor(program: number, options: Options) {
     this.#program = program;
-    this.#tree = tree;
-    this.#graceMs = graceMs;
-    this.#graceEndsAt = performance.now() + graceMs;
+    this.#options = options;
     const all = processesInProc();
     const descendants = descendantsOf(program, all);
     this.#startedBy = new Map(
@@ -64,12 +64,16 @@ export class ProgramChildren {
    * how long SIGKILL must wait so that those which have just become due get a whole grace period.
    */
   async advance(): Promise<{ isRunning: boolean; neededMs: number }> {
-    const { receivedBy } = await this.#tree.signal(0);
+    const { tree, graceMs, onLateSignal } = this.#options;
+    const { receivedBy } = await tree.signal(0);
     const [all, now] = [processesInProc(), performance.now()];
     const running = new Set(receivedBy).union(pidsBelow(this.#program, all));
     const parents = new Map(all.map(({ pid, parent }) => [pid, parent]));
     const readers = readersAmong(running, all);
-    const isLate = now >= this.#graceEndsAt;
+    const isLate = now >= this.#startedAt + graceMs;
+    this.#leftBehind ??= this.#startedBy.size === 0 && !running.has(this.#program)
+      ? running
+      : new Set();
     let neededMs = 0;
     for (const pid of isLate || !running.has(this.#program) ? running : []) {
       if (pid === this.#program || this.#dueAt.has(pid) || readers.has(pid)) continue;
@@ -78,11 +82,14 @@ export class ProgramChildren {
       if (delayMs === null) continue;
       this.#dueAt.set(pid, now + delayMs);
       // Newer processes do not count, or one that always starts another would never be killed.
-      if (this.#startedBy.has(pid)) neededMs = Math.max(neededMs, delayMs + this.#graceMs);
+      if (this.#startedBy.has(pid) || this.#leftBehind.has(pid)) {
+        neededMs = Math.max(neededMs, delayMs + graceMs);
+      }
     }
     for (const [pid, dueAt] of this.#dueAt) {
       if (dueAt > now || this.#sentAt.has(pid) || !running.has(pid)) continue;
       this.#sentAt.set(pid, now);
+      if (now >= this.#startedAt + PATIENCE_SHARE * graceMs) onLateSignal?.(nameOf(pid));
       tryOrUndefined(() => Deno.kill(pid, "SIGTERM"));
     }
     return { isRunning: running.size > 0, neededMs };
@@ -93,13 +100,18 @@ export class ProgramChildren {
     pid: number,
     { parent, isLate }: { parent: number | null; isLate: boolean },
   ): number | null {
-    const [startedBy, patienceMs] = [this.#startedBy.get(pid), PATIENCE_SHARE * this.#graceMs];
+    const { graceMs, wasInterrupted, hasScriptEnded } = this.#options;
+    const [startedBy, patienceMs] = [this.#startedBy.get(pid), PATIENCE_SHARE * graceMs];
     const hasOwnPipe = ![undefined, pipeOf(Deno.pid, 0)].includes(pipeOf(pid, 0));
     // A reader has come to the end of its input, and may still be writing it out.
     const ownMs = (startedBy === undefined ? hasOwnPipe : this.#readers.has(pid)) ? patienceMs : 0;
-    // Many programs take a second signal as the order to end at once.
-    const mayBeStopping = this.#mayBeStopping || this.#stoppedByScript.has(pid);
-    if (parent === null) return mayBeStopping ? patienceMs : ownMs;
+    if (parent === null) {
+      // Many programs take a second signal as the order to end at once, so one that may be stopping
+      // already gets the whole grace period.
+      const mayBeStopping = hasScriptEnded || this.#stoppedByScript.has(pid) ||
+        (wasInterrupted && !ignoresInterrupt(pid));
+      return Math.max(ownMs, mayBeStopping ? this.#startedAt + graceMs - performance.now() : 0);
+    }
     if (startedBy === undefined) return null;
     // A script with a trap handles SIGTERM only after its foreground command has ended.
     if (isLate && startedBy !== "program") return ownMs;

@@ -3,6 +3,7 @@
 import { tryOrUndefined } from "../calls.ts";
 
 const SHELL = /\/((ba|da|a|k|z)?sh|busybox)$/;
+const SIGINT_BIT = 1 << 1;
 const SIGTERM_BIT = 1 << 14;
 /** The words with which scripts stop a command, as in `kill $!` or `nginx -s quit`. */
 const STOPPING_WORD = /\b(p?kill(all)?|stop|quit|shutdown)\b/i;
@@ -29,10 +30,20 @@ export function kindOf(pid: number): ProcessKind | undefined {
   const path = tryOrUndefined(() => Deno.readLinkSync(`/proc/${pid}/exe`));
   if (path === undefined) return undefined;
   if (!SHELL.test(path)) return "program";
-  const caught = parseInt(/^SigCgt:.*(\w{4})$/m.exec(read(`/proc/${pid}/status`))?.[1] ?? "0", 16);
-  if (!(caught & SIGTERM_BIT)) return "script";
+  if (!(signalMaskOf(pid, "SigCgt") & SIGTERM_BIT)) return "script";
   const text = textOf(pid)?.replace(PROSE, "").replace(LONG_OPTION, "");
   return text === undefined || mayStopCommands(text) ? "stoppingScript" : "script";
+}
+
+/** A shell starts its background jobs like this, so that Ctrl-C does not reach them. */
+export function ignoresInterrupt(pid: number): boolean {
+  return (signalMaskOf(pid, "SigIgn") & SIGINT_BIT) !== 0;
+}
+
+/** The bits of the first 16 signals. */
+function signalMaskOf(pid: number, name: "SigCgt" | "SigIgn"): number {
+  const found = new RegExp(`^${name}:.*(\\w{4})$`, "m").exec(read(`/proc/${pid}/status`));
+  return parseInt(found?.[1] ?? "0", 16);
 }
 
 function mayStopCommands(text: string): boolean {
