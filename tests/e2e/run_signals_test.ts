@@ -290,6 +290,12 @@ for (
       ". ./lib.sh; trap pass TERM; node drainer.js & wait",
       "SIGTERM",
     ],
+    [
+      "a sourced function cleans up",
+      ". ./lib.sh; trap pass EXIT; node drainer.js & wait",
+      "SIGTERM",
+    ],
+    ["a script without a trap stops it", `node drainer.js & sleep 3; ${WAIT}; kill $!`, null],
     ["a subshell forwards", `${FORWARDING}; serve & trap 'kill $!' TERM; wait`, "SIGTERM"],
   ] as const
 ) {
@@ -309,22 +315,28 @@ for (
   });
 }
 
-runTest("a server that a script has signalled has all of --grace, then a warning", [
-  program("bash", "bash", "-c", ":"),
-], async (t, directory) => {
-  const server = `let at; process.on("SIGTERM", () => {
+for (
+  const [who, script] of [
+    ["a script", "node server.js & trap 'kill $!' TERM; wait"],
+    ["a parent below a wrapper", `bash -c "node server.js & trap 'kill \\$!; wait' TERM; wait"; :`],
+  ] as const
+) {
+  runTest(`a server that ${who} has signalled has all of --grace, then a warning`, [
+    program("bash", "bash", "-c", ":"),
+  ], async (t, directory) => {
+    const server = `let at; process.on("SIGTERM", () => {
     if (at !== undefined) process.exit(console.log("again after", Math.round(performance.now() - at)));
     at = performance.now();
   }); console.log("start"); setTimeout(() => {}, 600_000);`;
-  Deno.writeTextFileSync(`${directory}/server.js`, server);
-  const script = "node server.js & trap 'kill $!' TERM; wait";
-  const process = t.keva(["run", "a/", "--grace", "6", "--", "bash", "-c", script]);
-  await process.line(/start/);
-  process.signal("SIGTERM");
-  const [, ms] = await process.line(/again after (\d+)/);
-  assert.ok(Number(ms) > 4_000, `${ms} ms`);
-  await process.line(/sending SIGTERM to node .* raise --grace/);
-});
+    Deno.writeTextFileSync(`${directory}/server.js`, server);
+    const process = t.keva(["run", "a/", "--grace", "6", "--", "bash", "-c", script]);
+    await process.line(/start/);
+    process.signal("SIGTERM");
+    const [, ms] = await process.line(/again after (\d+)/);
+    assert.ok(Number(ms) > 4_000, `${ms} ms`);
+    await process.line(/sending SIGTERM to node .* raise --grace/);
+  });
+}
 
 runTest("a background job that ignores Ctrl-C gets SIGTERM at once", [], async (t) => {
   const script = "sh -c 'echo start; exec sleep 600' & wait";

@@ -162,7 +162,7 @@ class Program implements GuardedProgram {
   /** A script may set its trap at any time, or replace itself by a program. */
   #lookAtMain(afterMs: number): void {
     this.#looking = setTimeout(() => {
-      const kind = kindOf(this.#pid as number);
+      const kind = kindOf(this.#pid as number, { endsByItself: true });
       if (kind === undefined) return;
       this.#kind = kind;
       if (kind !== "program") this.#lookAtMain(Math.min(2 * afterMs, LOOK_MS_MAX));

@@ -9,7 +9,7 @@ import { nameOf, processesInProc, type ProcessTree } from "./process_family.ts";
 import { ignoresInterrupt, kindOf, type ProcessKind } from "./shell_scripts.ts";
 
 /**
- * A process that may be ending without any signal gets SIGTERM after this share of the grace period. That
+ * The reader of a pipe gets SIGTERM this share of the grace period after the end of its input. That
  * leaves it time to shut down before a service manager with the same timeout kills it.
  */
 const PATIENCE_SHARE = 1 / 2;
@@ -115,9 +115,9 @@ export class ProgramChildren {
     if (startedBy === undefined) return null;
     // A script with a trap handles SIGTERM only after its foreground command has ended.
     if (isLate && startedBy !== "program") return ownMs;
-    // A wrapper that goes on after its signal may be waiting for this process.
+    // A wrapper that goes on after its signal may have passed it on, or may be waiting in vain.
     const sentAt = this.#sentAt.get(parent) ?? Infinity;
-    return performance.now() >= sentAt + patienceMs ? ownMs : null;
+    return performance.now() >= sentAt + graceMs ? ownMs : null;
   }
 }
 

@@ -19,20 +19,26 @@ const COMMAND_OPTION = /^-[a-z]*c[a-z]*$/;
 const SCRIPT_DESCRIPTOR_MIN = 10;
 const SCRIPT_BYTES_MAX = 1 << 20;
 
+/** A `stoppingScript` may stop its commands itself. */
 export type ProcessKind = "program" | "script" | "stoppingScript";
 
 /**
  * The kernel does not tell who has sent a signal to whom, and in bash even a trap that only removes
- * a file at EXIT catches SIGTERM. So the text of the script decides whether a trap may pass it on.
+ * a file at EXIT catches SIGTERM. So the text of a script decides whether it may stop its commands.
+ * Without a trap it can do that only if it `endsByItself`, because SIGTERM ends it at once.
+ *
  * The result is undefined if the process has ended, or belongs to another user.
  */
-export function kindOf(pid: number): ProcessKind | undefined {
+export function kindOf(pid: number, { endsByItself = false } = {}): ProcessKind | undefined {
   const path = tryOrUndefined(() => Deno.readLinkSync(`/proc/${pid}/exe`));
   if (path === undefined) return undefined;
   if (!SHELL.test(path)) return "program";
-  if (!(signalMaskOf(pid, "SigCgt") & SIGTERM_BIT)) return "script";
+  const hasTrap = (signalMaskOf(pid, "SigCgt") & SIGTERM_BIT) !== 0;
+  if (!hasTrap && !endsByItself) return "script";
   const text = textOf(pid)?.replace(PROSE, "").replace(LONG_OPTION, "");
-  return text === undefined || mayStopCommands(text) ? "stoppingScript" : "script";
+  const mayStop = STOPPING_WORD.test(text ?? "") ||
+    (hasTrap && (text === undefined || hasUnseenTrap(text)));
+  return mayStop ? "stoppingScript" : "script";
 }
 
 /** A shell starts its background jobs like this, so that Ctrl-C does not reach them. */
@@ -46,10 +52,15 @@ function signalMaskOf(pid: number, name: "SigCgt" | "SigIgn"): number {
   return parseInt(found?.[1] ?? "0", 16);
 }
 
-function mayStopCommands(text: string): boolean {
-  // A sourced file is not read, and may have the trap, or the function that a trap for SIGTERM calls.
-  const isOnlyExit = /\btrap\b/.test(text) && !/\btrap\b.*\b((SIG)?TERM|15)\b/i.test(text);
-  return STOPPING_WORD.test(text) || (SOURCES_FILE.test(text) && !isOnlyExit);
+/** A sourced file is not read, and may have the trap, or the function that a trap calls. */
+function hasUnseenTrap(text: string): boolean {
+  if (!SOURCES_FILE.test(text)) return false;
+  const traps = text.match(/\btrap\b.*/g) ?? [];
+  return traps.length === 0 || traps.some((trap) => {
+    const name = /^trap +["']?(\w+)["']? +[A-Z0-9]/.exec(trap)?.[1];
+    const isUnseen = name !== undefined && !new RegExp(`\\b${name} *[({]`).test(text);
+    return isUnseen || /\b((SIG)?TERM|15)\b/i.test(trap);
+  });
 }
 
 /** Undefined if the script cannot be read again, as when it has come through a pipe. */

@@ -8,6 +8,7 @@ const CASES = [
   ["script", ["-c"], "true"],
   ["script", ["-euo", "pipefail", "-c"], "trap 'rm -f x' EXIT"],
   ["script", ["-c"], "trap : EXIT; : --shutdown-timeout 5; echo 'press q to quit' > /dev/null"],
+  ["script", ["-c"], ". /dev/null; tidy() { :; }; trap tidy EXIT"],
   ["stoppingScript", ["-c"], "trap ': --stop' TERM"],
   ["stoppingScript", ["-c"], "trap ': ./stop-server.sh' EXIT"],
   ["stoppingScript", ["-c"], ". /dev/null; trap : TERM"],
