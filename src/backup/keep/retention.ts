@@ -93,7 +93,11 @@ async function selectExpired(
   const needed = base.value ? base : await firstValid(later, options);
   if (!needed.ok) return needed;
   const expired = await expiredBackups(sorted, { ...options, base: needed.value });
-  return expired.ok ? ok({ full: expired.value, changes: names }) : expired;
+  if (!expired.ok) return expired;
+  // The next base may expire a moment before the changes that overlap it. If it went, and each later
+  // one in its turn, the base would never move on, and no change file would ever be deleted.
+  const next = base.value && later.find((one) => one.revision > revision);
+  return ok({ full: expired.value.filter((file) => file !== next?.file), changes: names });
 }
 
 /** `base` is the backup that the kept changes continue. It stays. */

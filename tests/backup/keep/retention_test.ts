@@ -204,3 +204,20 @@ for (const isFirstDamaged of [false, true]) {
     );
   });
 }
+
+Deno.test("retention: an expired backup stays if it is about to become the base of the changes", async () => {
+  const full = [name(NOW_MS - DAY_MS, 10), name(NOW_MS - HOUR_MS - 1_000, 20), name(NOW_MS, 30)];
+  const changes = [
+    { name: "a", first: 11, last: 18, atMs: NOW_MS - 2 * HOUR_MS },
+    { name: "b", first: 19, last: 22, atMs: NOW_MS - HOUR_MS + 1_000 },
+  ];
+  const at = (nowMs: number) =>
+    expiredFiles({ full, changes }, {
+      keep: { allMs: HOUR_MS, daysMs: 0, monthsMs: 0 },
+      nowMs,
+      isValid: () => Promise.resolve(ok(true)),
+      isContinuous: true,
+    });
+  assert.deepEqual(await at(NOW_MS), ok({ full: [], changes: [] }));
+  assert.deepEqual(await at(NOW_MS + 2_000), ok({ full: [full[0]], changes: ["a"] }));
+});
