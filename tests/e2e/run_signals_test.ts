@@ -66,18 +66,6 @@ runTest(
   },
 );
 
-runTest("the key is gone while the program stops for a restart", [], async (t, directory) => {
-  const flags = ["--restart", "--register", "me=x", "--grace", "600"];
-  const script = `trap : TERM; echo start $A; [ $A = 2 ] && exec sleep 600; ${WAIT}`;
-  const process = t.keva(["run", "a/", ...flags, "--", "sh", "-c", script]);
-  await process.line(/start 1/);
-  await t.client.put("a/A", "2");
-  await until("the key goes", async () => await t.client.get("me") === null);
-  Deno.writeTextFileSync(`${directory}/over`, "");
-  await process.line(/start 2/);
-  await until("the key is back", async () => await t.client.get("me") !== null);
-});
-
 runTest("a program that goes on after SIGINT is registered again", [], async (t) => {
   const process = t.keva(["run", "--register", "me=x", "--grace", "1", "--", "sh", "-c", REPORTER]);
   await process.line(/start/);

@@ -20,22 +20,18 @@ type Options = {
   readonly supervisor: Supervisor;
   readonly environment: KeyEnvironment;
   readonly first: Reading;
-  readonly registration: Registration | undefined;
   readonly signal: AbortSignal;
 };
 
 export async function restartAtOnce(
   context: Context,
-  { supervisor, environment, registration, first, signal }: Options,
+  { supervisor, environment, first, signal }: Options,
 ): Promise<never> {
   for (let good = first;;) {
     environment.accept(good);
     await supervisor.start(good.variables);
-    if (good !== first) await registration?.resume(signal);
     const next = await environment.changedFrom(good, signal);
     printRestart(context, { good, next });
-    // Callers must not be sent to a program that is stopping, but an outage must not delay the stop.
-    void registration?.end();
     await supervisor.stop();
     good = next;
   }
@@ -43,6 +39,7 @@ export async function restartAtOnce(
 
 type TurnOptions = Options & {
   readonly group: RestartGroup;
+  readonly registration: Registration | undefined;
   readonly check: Readiness;
 };
 
