@@ -117,4 +117,4 @@ export {
   storedTimeCorrectionState,
 } from "./time_setting.ts";
 export type * from "./types.ts";
-export { type LoadedIncrement, loadIncrement } from "./snapshot/increment.ts";
+export { loadIncrement } from "./snapshot/increment.ts";

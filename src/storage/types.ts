@@ -290,5 +290,4 @@ export interface IncrementStore {
   /** Begins a new file. The value files that it names must be durable before it is finished. */
   create(ref: SnapshotRef, level: number): Result<SnapshotWriter, StorageError>;
   open(position: Position): Result<SnapshotReader, StorageError>;
-  removeThrough(index: Index): void;
 }

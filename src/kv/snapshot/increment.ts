@@ -1,5 +1,6 @@
 /**
- * Loads a state from a checkpoint and a later increment, which spares a start the log between them.
+ * Loads a state from a checkpoint and a later increment, so that a start need not apply the log
+ * between them.
  *
  * An increment has all that a checkpoint has except the items, so it is quick to write however many
  * there are. The items follow from those of the checkpoint and from the history, which has every
@@ -40,7 +41,7 @@ import {
   type SnapshotDataSource,
 } from "./loader.ts";
 
-export type IncrementSources<E> = {
+type IncrementSources<E> = {
   readonly checkpoint: SnapshotDataSource<E>;
   /** The index of the last entry that the checkpoint contains. */
   readonly checkpointIndex: Revision;
@@ -52,7 +53,7 @@ export type IncrementSources<E> = {
   readonly checksValues: boolean;
 };
 
-export type LoadedIncrement = {
+type LoadedIncrement = {
   readonly state: KvState;
   /** How many items were written or deleted after the checkpoint. */
   readonly changes: number;

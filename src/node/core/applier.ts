@@ -84,7 +84,7 @@ export class Applier {
    * The index of the last applied command. Installing a snapshot sets it to the snapshot's index.
    */
   lastCommand: Index = 0;
-  /** What applying all entries after the first snapshot has cost, in units of one small write. */
+  /** The cost of all entries after the snapshot that the node started from, in small writes. */
   replayCost: number;
   readonly #options: ApplierOptions;
   #kv: KvState;

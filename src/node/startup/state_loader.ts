@@ -42,7 +42,8 @@ export class StateLoader implements RecoveryLoader {
 
   /**
    * Called during recovery. Loads the snapshot if it is a checkpoint, with its newest increment if
-   * possible, and returns whether it was loaded. Loading an image writes value files, so `take` does that after recovery.
+   * possible, and returns whether it was loaded. Loading an image writes value files, so `take`
+   * does that after recovery.
    */
   async load(
     snapshots: SnapshotStore,

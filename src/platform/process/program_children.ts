@@ -19,8 +19,9 @@ type Processes = ReturnType<typeof processesInProc>;
 type Options = {
   readonly tree: ProcessTree;
   readonly graceMs: number;
-  /** Whether Ctrl-C, or a script that has ended already, may have told all processes to stop. */
+  /** Whether Ctrl-C may have told all processes to stop. */
   readonly wasInterrupted: boolean;
+  /** Whether the program was a script that may stop its commands, and has ended already. */
   readonly hasScriptEnded: boolean;
   /** Called for each process that gets SIGTERM only after a wait. */
   readonly onLateSignal?: ((name: string) => void) | undefined;
@@ -33,7 +34,7 @@ export class ProgramChildren {
   readonly #startedAt = performance.now();
   /** The descendants that ran before SIGTERM, and what had started each. */
   readonly #startedBy: ReadonlyMap<number, ProcessKind>;
-  /** Those of them that a script above them may stop. */
+  /** Those of them below a script that may stop its commands itself. */
   readonly #stoppedByScript: ReadonlySet<number>;
   /** Those of them that were reading the output of another. */
   readonly #readers: ReadonlySet<number>;

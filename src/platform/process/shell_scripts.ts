@@ -7,7 +7,7 @@ const SIGINT_BIT = 1 << 1;
 const SIGTERM_BIT = 1 << 14;
 /** The words with which scripts stop a command, as in `kill $!` or `nginx -s quit`. */
 const STOPPING_WORD = /\b(p?kill(all)?|stop|quit|shutdown)\b/i;
-/** An option of a server, such as `--shutdown-timeout`. `--stop` alone is an order. */
+/** Options such as `--shutdown-timeout` stop nothing, unlike a plain `--stop`. */
 const LONG_OPTION = /\s--\w+-[\w-]+/g;
 /** These options of a shell take the next word, as in `-euo pipefail`. */
 const OPTION_WITH_VALUE = /^([-+][a-zA-Z]*[oO]|--rcfile|--init-file)$/;

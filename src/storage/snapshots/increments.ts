@@ -2,9 +2,8 @@
  * The increments of a data directory: snapshot files without items, which only make a start quicker.
  * They hold no value files, and nothing is deleted because of them, so losing one loses nothing.
  *
- * Their names end like those of temporary files, so that every start deletes them, also that of a
- * release that does not know them. It must, because it may give the numbers of the value files
- * that they name to other files.
+ * Their names end like those of temporary files, so every release deletes them at a start. That is
+ * necessary, because the node may then reuse the numbers of the value files that they name.
  */
 
 import type { Result } from "../../base/mod.ts";
