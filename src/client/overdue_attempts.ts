@@ -16,10 +16,14 @@ export class OverdueAttempts<T> {
   /** The first late answer that decides the call. Its arrival aborts the deadline of the call. */
   result: T | KevaError | undefined;
   readonly #call: Deadline;
-  readonly #open: AbortController[] = [];
+  readonly #isStream: boolean;
+  /** What ends each attempt that may still be running, and its answer once that has come. */
+  readonly #open = new Map<AbortController, T | KevaError | undefined>();
 
-  constructor(call: Deadline) {
+  /** With `isStream`, an attempt goes on after its answer, because the caller reads the body. */
+  constructor(call: Deadline, { isStream = false } = {}) {
     this.#call = call;
+    this.#isStream = isStream;
   }
 
   /** Rejects at the end of `attempt`, but lets `exchange` go on until `close`. */
@@ -27,20 +31,30 @@ export class OverdueAttempts<T> {
     exchange: (signal: AbortSignal) => Promise<T | KevaError>,
     attempt: Deadline,
   ): Promise<T | KevaError> {
-    if (attempt === this.#call || attempt.signal.aborted) return await exchange(attempt.signal);
+    const endsWithCall = attempt === this.#call && !this.#isStream;
+    if (endsWithCall || attempt.signal.aborted) return await exchange(attempt.signal);
     const ending = new AbortController();
-    const answer = exchange(ending.signal);
+    const pending = exchange(ending.signal);
     try {
-      return await unlessAborted(answer, attempt.signal);
+      const answer = await unlessAborted(pending, attempt.signal);
+      if (this.#isStream && !(answer instanceof KevaError)) this.#open.set(ending, answer);
+      return answer;
     } catch (error) {
-      this.#open.push(ending);
-      answer.then((late) => this.#accept(late), () => {});
+      this.#open.set(ending, undefined);
+      pending.then((late) => {
+        this.#open.set(ending, late);
+        this.#accept(late);
+      }, () => {});
       throw error;
     }
   }
 
-  close(): void {
-    for (const ending of this.#open) ending.abort();
+  /** Ends all attempts. The one that gave the stream `kept` ends only with `signal`. */
+  close(kept?: T, signal?: AbortSignal): void {
+    for (const [ending, answer] of this.#open) {
+      if (kept === undefined || answer !== kept || signal?.aborted) ending.abort();
+      else signal?.addEventListener("abort", () => ending.abort(), { once: true });
+    }
   }
 
   #accept(answer: T | KevaError): void {

@@ -154,19 +154,14 @@ export class Transport {
     const effects = new EffectTracker(request, key ? doubts.get(key) : undefined);
     const overdue = mayOverlap(request) ? new OverdueAttempts<Answer>(deadline) : undefined;
     try {
-      return await this.#rounds({ request, receive: wholeAnswer, effects, overdue }, deadline);
+      return await this.#firstAnswer({ request, receive: wholeAnswer, effects, overdue }, deadline);
     } catch (error) {
-      const late = overdue?.result;
-      if (late !== undefined && !(late instanceof KevaError)) {
-        if (!request.isDiscovery) this.#nodes.answered(late.endpoint);
-        return late;
-      }
       // The program may send this write again after its token was replaced.
       if (key && effects.doubtful && this.#credentials.expectsRenewal) {
         doubts.set(key, effects.doubtful);
       }
       if (doubts.size > DOUBTFUL_WRITES_MAX) doubts.delete(doubts.keys().next().value as string);
-      throw late === undefined ? error : effects.addTo(late);
+      throw error;
     } finally {
       overdue?.close();
       deadline.clear();
@@ -179,19 +174,14 @@ export class Transport {
    */
   async open(request: Request): Promise<Omit<Answer, "body">> {
     const deadline = begin(request);
-    const receive: Receive<Omit<Answer, "body">> = (endpoint, response, { attempt }) => {
-      deadline.lift();
-      attempt.lift();
-      return Promise.resolve({ endpoint, response });
-    };
+    const overdue = new OverdueAttempts<Omit<Answer, "body">>(deadline, { isStream: true });
+    const call = { request, effects: new EffectTracker(request), overdue, isStream: true };
+    let answer;
     try {
-      return await this.#rounds(
-        { request, receive, effects: new EffectTracker(request), isStream: true },
-        deadline,
-      );
-    } catch (error) {
+      return answer = await this.#firstAnswer({ ...call, receive: headOfAnswer }, deadline);
+    } finally {
+      overdue.close(answer, request.signal);
       deadline.clear();
-      throw error;
     }
   }
 
@@ -203,6 +193,22 @@ export class Transport {
       return await this.#tryCredentials(endpoint, call, deadline);
     } finally {
       deadline.clear();
+    }
+  }
+
+  /** The answer to the current attempt, or a late one to an earlier attempt if that comes first. */
+  async #firstAnswer<T extends Pick<Answer, "endpoint">>(
+    call: Call<T>,
+    deadline: Deadline,
+  ): Promise<T> {
+    try {
+      return await this.#rounds(call, deadline);
+    } catch (error) {
+      const late = call.overdue?.result;
+      if (late === undefined) throw error;
+      if (late instanceof KevaError) throw call.effects.addTo(late);
+      if (!call.request.isDiscovery) this.#nodes.answered(late.endpoint);
+      return late;
     }
   }
 
@@ -485,6 +491,15 @@ type Reading = { readonly attempt: Deadline; readonly signal: AbortSignal };
 
 /** Reads a successful response. */
 type Receive<T> = (endpoint: Endpoint, response: Response, reading: Reading) => Promise<T>;
+
+function headOfAnswer(
+  endpoint: Endpoint,
+  response: Response,
+  { attempt }: Reading,
+): Promise<Omit<Answer, "body">> {
+  attempt.clear();
+  return Promise.resolve({ endpoint, response });
+}
 
 async function wholeAnswer(
   endpoint: Endpoint,

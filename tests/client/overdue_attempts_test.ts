@@ -45,6 +45,21 @@ Deno.test("a late answer decides a read or a write with an idempotency key", asy
   assert.deepEqual(reader.hosts, ["a", "b", "a"]);
 });
 
+Deno.test("a watch continues on a connection that opens late, and closes the others", async () => {
+  const body = new TransformStream<string, string>();
+  const headers = { "content-type": "text/event-stream" };
+  const late = new Response(body.readable.pipeThrough(new TextEncoderStream()), { headers });
+  const { keva, signals } = slowClient(late);
+  const events = body.writable.getWriter();
+  void events.write('event: delete\nid: 5\ndata: {"key":"k","revision":5}\n\n');
+  for await (const { kind, revision } of keva.watch({ prefix: "k" })) {
+    assert.deepEqual([kind, revision], ["delete", 5]);
+    assert.deepEqual(signals.map(({ aborted }) => aborted), [false, true]);
+    break;
+  }
+  assert.deepEqual(signals.map(({ aborted }) => aborted), [true, true]);
+});
+
 Deno.test("the next node decides after silence, a late denial or a late invitation", async () => {
   const denial = problem(403, { code: "forbidden", effect: "none" });
   const writes = [null, denial].map(async (late) => {
