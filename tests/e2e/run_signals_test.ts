@@ -40,6 +40,27 @@ runTest("SIGTERM to all processes of a service reaches the program once", [], as
   assert.deepEqual(process.text.match(/got \w+/g), ["got TERM", "got USR2"]);
 });
 
+runTest("SIGTERM to the process group of keva reaches a script and its command once", [
+  program("setsid", "setsid", "true"),
+], async (t) => {
+  const command = [
+    "--grace",
+    "3600",
+    "--",
+    "sh",
+    "-c",
+    'trap : TERM USR2; sh -c "$0"; :',
+    REPORTER,
+  ];
+  const process = t.under("setsid", (words) => [...words, ...command]);
+  await process.line(/start/);
+  Deno.kill(-process.pid, "SIGTERM");
+  await process.line(/got TERM/);
+  Deno.kill(-process.pid, "SIGUSR2");
+  await process.line(/got USR2/);
+  assert.deepEqual(process.text.match(/got \w+/g), ["got TERM", "got USR2"]);
+});
+
 runTest(
   "at a stop the key goes first, children finish, and keva ends by the signal",
   [],

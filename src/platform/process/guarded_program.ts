@@ -65,7 +65,10 @@ export function createDeadlineProgramRunner(): PrepareProgram {
     const guard = await startGuard();
     if (!guard.ok) return guard;
     const mark = asIfAlone?.sharesTerminal && hasTerminal() ? newMark() : undefined;
-    const witness = asIfAlone && await SignalWitness.start(mark === undefined);
+    const [witness, groupWitness] = await Promise.all([
+      asIfAlone && SignalWitness.start(mark === undefined),
+      asIfAlone && mark === undefined ? SignalWitness.start(false) : undefined,
+    ]);
     const [stopsChildren, onLateSignal] = [asIfAlone !== undefined, asIfAlone?.onLateSignal];
     return ok(
       new Program(guard.value, {
@@ -74,6 +77,7 @@ export function createDeadlineProgramRunner(): PrepareProgram {
         mark,
         env,
         witness,
+        groupWitness,
         stopsChildren,
         onLateSignal,
       }),
@@ -104,7 +108,10 @@ type ProgramOptions = {
   /** Set if the program has no session of its own, by which its processes could be found. */
   readonly mark: string | undefined;
   readonly env: Variables;
+  /** Gets the signals that the program gets from others. */
   readonly witness: SignalWitness | undefined;
+  /** Gets the signals to the group of this process, if the program is not in that group. */
+  readonly groupWitness: SignalWitness | undefined;
   readonly stopsChildren: boolean;
   readonly onLateSignal: ((name: string) => void) | undefined;
 };
@@ -197,16 +204,18 @@ class Program implements GuardedProgram {
   }
 
   async #passOn(name: SignalName): Promise<void> {
-    const { witness, mark } = this.#options;
-    const [isForAll, sharesTerminal] = [TERMINAL_SIGNALS.includes(name), mark !== undefined];
+    const { witness, groupWitness, mark } = this.#options;
+    const [isFromTerminal, sharesTerminal] = [TERMINAL_SIGNALS.includes(name), mark !== undefined];
     if (name === "SIGINT" || name === "SIGQUIT") this.#interruptedAt = performance.now();
     const isApart = sharesTerminal && hasLeftGroup(this.#pid as number);
-    const hasGotIt = !isApart && (await witness?.sees(name) ?? (sharesTerminal && isForAll));
+    const [hasGotIt = sharesTerminal && isFromTerminal, isForGroup] = isApart
+      ? [false]
+      : await Promise.all([witness?.sees(name), groupWitness?.sees(name)]);
     if (name === "SIGTERM") this.#terminated ??= hasGotIt ? "all" : "main";
     if (hasGotIt) return;
+    if (isFromTerminal || isForGroup) return void await this.signal(name);
     if (name === "SIGTERM") this.#beginGrace();
-    if (isForAll) await this.signal(name);
-    else this.#signalMain(name);
+    this.#signalMain(name);
   }
 
   /** Call this before the main process gets SIGTERM. It has a grace period to stop its commands. */
@@ -248,7 +257,7 @@ class Program implements GuardedProgram {
       else this.killed = await this.#processes.terminate(leftMs);
     }
     await this.#passing;
-    await this.#options.witness?.close();
+    await Promise.all([this.#options.witness?.close(), this.#options.groupWitness?.close()]);
     // Kill the guard process: if its input just ended, it would signal a possibly reused pid.
     await Promise.try(() => this.#guard.kill("SIGKILL")).catch(() => {});
     await Promise.all([this.#guard.status, this.#orders.abort().catch(() => {})]);

@@ -1,8 +1,8 @@
 /**
- * Tells whether a signal was sent to a program too, or only to this process. Terminals and systemd
- * signal all processes, and many programs take a second signal as the order to end at once. A signal
- * does not show who else has got it, so an idle shell beside the program reports those that it gets.
- * The guard cannot do that, because `pkill keva` reaches it and not the program.
+ * Tells whom else a signal to this process was sent to. Terminals and some service managers signal a
+ * process group, and systemd all processes. Many programs take a second signal as the order to end at
+ * once. A signal does not show who else has got it, so an idle shell reports those that it gets. The
+ * guard cannot do that, because `pkill keva` reaches it and not the program.
  */
 
 import { type SignalName, SIGNALS } from "../../base/mod.ts";
@@ -20,7 +20,7 @@ export class SignalWitness {
   readonly #shell: Deno.ChildProcess;
   readonly #seenAtMs = new Map<string, number>();
 
-  /** Undefined on a machine without a shell. */
+  /** A `detached` one is outside of this process group. Undefined on a machine without a shell. */
   static async start(detached: boolean): Promise<SignalWitness | undefined> {
     const streams = { stdin: "piped", stdout: "piped", stderr: "null" } as const;
     const options = { ...streams, args: ["-c", SCRIPT], clearEnv: true, detached };
