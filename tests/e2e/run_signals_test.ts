@@ -40,8 +40,10 @@ runTest("SIGTERM to all processes of a service reaches the program once", [], as
   assert.deepEqual(process.text.match(/got \w+/g), ["got TERM", "got USR2"]);
 });
 
+const SETSID = program("setsid", "setsid", "true");
+
 runTest("SIGTERM to the process group of keva reaches a script and its command once", [
-  program("setsid", "setsid", "true"),
+  SETSID,
 ], async (t) => {
   const command = [
     "--grace",
@@ -59,6 +61,42 @@ runTest("SIGTERM to the process group of keva reaches a script and its command o
   Deno.kill(-process.pid, "SIGUSR2");
   await process.line(/got USR2/);
   assert.deepEqual(process.text.match(/got \w+/g), ["got TERM", "got USR2"]);
+});
+
+/** It starts a job, in a group of its own if asked to, and prints how that ends. */
+const EMPLOYER = `$SIG{$_} = sub { print "got $_[0]\\n" } for qw(INT QUIT TERM); $| = 1;
+  unless (fork) {
+    $SIG{$_} = "DEFAULT" for qw(INT QUIT TERM); setpgrp if @ARGV; print "start\\n";
+    select undef, undef, undef, 0.05 until -e "over"; exit;
+  }
+  wait; print "job $?\\n"`;
+
+for (
+  const [name, isForGroup] of [["SIGINT", false], ["SIGQUIT", false], ["SIGTERM", true]] as const
+) {
+  runTest(`${name} to ${isForGroup ? "the group" : "the pid"} of keva spares a job outside of it`, [
+    SETSID,
+    program("perl", "perl", "-v"),
+  ], async (t, directory) => {
+    const command = ["--grace", "3600", "--", "perl", "-e", EMPLOYER, ...isForGroup ? ["own"] : []];
+    const process = t.under("setsid", (words) => [...words, ...command]);
+    await process.line(/start/);
+    Deno.kill(isForGroup ? -process.pid : process.pid, name);
+    await process.line(/got/);
+    Deno.writeTextFileSync(`${directory}/over`, "");
+    assert.equal((await process.line(/job (\d+)/))[1], "0");
+  });
+}
+
+runTest("a program ends at once if keva is killed after SIGTERM", [], async (t) => {
+  const process = t.keva(["run", "a/", "--grace", "3600", "--", "sh", "-c", REPORTER]);
+  const [, pid] = await process.line(/start (\d+)/);
+  process.signal("SIGTERM");
+  await process.line(/got TERM/);
+  process.signal("SIGKILL");
+  const stat = () => Deno.readTextFile(`/proc/${pid}/stat`).catch(() => ") Z ");
+  await until("the program ends", async () => (await stat()).includes(") Z "));
+  assert.deepEqual(process.text.match(/got \w+/g), ["got TERM"]);
 });
 
 runTest(

@@ -69,7 +69,7 @@ export function runCommand(context: Context) {
     )
     .option(
       "--grace <time>",
-      "the time between SIGTERM and SIGKILL at a restart, and until the commands of a script get SIGTERM too",
+      "the time between SIGTERM and SIGKILL at a restart, and for processes that outlive COMMAND; after it, the commands of a script get SIGTERM too",
       parseSeconds,
       GRACE_SECONDS,
     )

@@ -42,8 +42,10 @@ const LOOK_MS_MAX = 2_000;
  */
 const GUARD_DELAY_SHARE = 0.2;
 
-/** A terminal sends these to all processes. The others would end workers that should go on. */
+/** A terminal sends these to a whole process group. */
 const TERMINAL_SIGNALS: readonly SignalName[] = ["SIGINT", "SIGQUIT", "SIGWINCH"];
+/** Service managers stop a program with one of these, and send SIGKILL when their own wait is over. */
+const STOP_SIGNALS: readonly SignalName[] = ["SIGTERM", "SIGINT", "SIGQUIT"];
 
 type Variables = Readonly<Record<string, string>>;
 
@@ -135,6 +137,7 @@ class Program implements GuardedProgram {
   #looking: ReturnType<typeof setTimeout> | undefined;
   /** When all its processes last got a signal that asks them to end. */
   #interruptedAt = -Infinity;
+  readonly #passedOn = new Set<SignalName>();
   /** Which of its processes have got SIGTERM. */
   #terminated: "main" | "all" | undefined;
 
@@ -203,19 +206,36 @@ class Program implements GuardedProgram {
     return this.#passing = witness.sees(name);
   }
 
+  /** Gives a signal to the processes that would have got it if the program ran alone. */
   async #passOn(name: SignalName): Promise<void> {
+    this.#passedOn.add(name);
+    if (this.#stopped === undefined) this.#tellGuard(false);
+    const due = await this.#whoLacks(name);
+    if (due !== "main" && (name === "SIGINT" || name === "SIGQUIT")) {
+      this.#interruptedAt = performance.now();
+    }
+    if (name === "SIGTERM") this.#terminated ??= due === "nobody" ? "all" : "main";
+    if (due === "nobody") return;
+    const children = name === "SIGTERM" ? this.#beginGrace() : undefined;
+    if (due === "main") return void this.#signalMain(name);
+    const signalled = await this.#processes?.signalGroup(name);
+    children?.noteSignalled(signalled ?? []);
+  }
+
+  async #whoLacks(name: SignalName): Promise<"nobody" | "main" | "group"> {
     const { witness, groupWitness, mark } = this.#options;
-    const [isFromTerminal, sharesTerminal] = [TERMINAL_SIGNALS.includes(name), mark !== undefined];
-    if (name === "SIGINT" || name === "SIGQUIT") this.#interruptedAt = performance.now();
-    const isApart = sharesTerminal && hasLeftGroup(this.#pid as number);
-    const [hasGotIt = sharesTerminal && isFromTerminal, isForGroup] = isApart
-      ? [false]
-      : await Promise.all([witness?.sees(name), groupWitness?.sees(name)]);
-    if (name === "SIGTERM") this.#terminated ??= hasGotIt ? "all" : "main";
-    if (hasGotIt) return;
-    if (isFromTerminal || isForGroup) return void await this.signal(name);
-    if (name === "SIGTERM") this.#beginGrace();
-    this.#signalMain(name);
+    const sharesGroup = mark !== undefined && !hasLeftGroup(this.#pid as number);
+    if (witness === undefined) {
+      if (!TERMINAL_SIGNALS.includes(name)) return "main";
+      return sharesGroup ? "nobody" : "group";
+    }
+    const [hasGotIt, isForGroup] = mark !== undefined && !sharesGroup
+      ? [false, await witness.seesAnew(name)]
+      : await Promise.all([witness.sees(name), groupWitness?.seesAnew(name)]);
+    if (hasGotIt) return "nobody";
+    // A shell would wait for its command without passing the signal on, and so never stop.
+    const isForScript = TERMINAL_SIGNALS.includes(name) && this.#kind !== "program";
+    return isForGroup || isForScript ? "group" : "main";
   }
 
   /** Call this before the main process gets SIGTERM. It has a grace period to stop its commands. */
@@ -268,8 +288,8 @@ class Program implements GuardedProgram {
     // The search finds the latest children while their parent still runs.
     await this.#processes?.signal(0);
     // The signal that has ended the program may not have been handled here yet.
-    if (this.endedBy === "SIGTERM" && !this.#passing) this.passOn("SIGTERM");
-    if (this.endedBy === "SIGINT") this.#interruptedAt = performance.now();
+    const ending = STOP_SIGNALS.find((name) => name === this.endedBy);
+    if (ending && !this.#passedOn.has(ending)) this.passOn(ending);
     await this.#passing;
     if (this.#terminated === "all") return;
     const children = this.#beginGrace();
@@ -293,15 +313,17 @@ class Program implements GuardedProgram {
 
   #tellGuard(isStopping: boolean): void {
     if (this.#pid === undefined) return;
+    const { stopsChildren, graceMs, mark } = this.#options;
     // The commands of a script may need a second grace period.
-    const extraMs = this.#options.stopsChildren ? this.#options.graceMs : 0;
-    const killAtWallMs = Date.now() + this.#deadline.leftMs + extraMs;
+    const extraMs = stopsChildren ? graceMs : 0;
+    // Whoever kills this process after a stop signal has waited already, and may start a successor.
+    const hadGrace = STOP_SIGNALS.some((name) => this.#passedOn.has(name));
     const order: Order = {
       pid: this.#pid,
-      killAtWallMs,
-      graceMs: this.#options.graceMs,
-      isStopping,
-      mark: this.#options.mark,
+      killAtWallMs: Date.now() + this.#deadline.leftMs + extraMs,
+      graceMs: hadGrace ? 0 : graceMs,
+      isStopping: isStopping || hadGrace,
+      mark,
     };
     // A failed write is ignored: without the guard, this process still stops the program.
     this.#orders.write(utf8(`${JSON.stringify(order)}\n`)).catch(() => {});

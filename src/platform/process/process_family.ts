@@ -36,6 +36,13 @@ export class ProcessTree {
     return deliveryOf(results);
   }
 
+  /** Signals only the process group of the leader, and returns its members. */
+  async signalGroup(name: Deno.Signal): Promise<readonly number[]> {
+    const members = await membersOf(this.#leader);
+    send(-this.#leader, name);
+    return members.filter(({ isInGroup }) => isInGroup).map(({ pid }) => pid);
+  }
+
   /** Sends SIGTERM and waits for the end of all processes, with SIGKILL once `leftMs` returns 0. */
   async terminate(leftMs: () => number): Promise<string[]> {
     const [, killed] = await Promise.all([this.signal("SIGTERM"), this.endWithin(leftMs)]);
@@ -99,6 +106,10 @@ export class Descendants extends ProcessTree {
     super(root);
     this.#mark = mark;
     this.#known = new Set([root]);
+  }
+
+  override async signalGroup(name: Deno.Signal): Promise<readonly number[]> {
+    return (await this.signal(name)).receivedBy;
   }
 
   override async signal(name: Deno.Signal | 0): Promise<Delivery> {

@@ -60,6 +60,13 @@ export class ProgramChildren {
     this.#readers = readersAmong(new Set([program, ...this.#startedBy.keys()]), all);
   }
 
+  /** Records processes that have got SIGTERM together with the program. */
+  noteSignalled(pids: readonly number[]): void {
+    for (const pid of pids) {
+      for (const times of [this.#dueAt, this.#sentAt]) times.set(pid, performance.now());
+    }
+  }
+
   /**
    * Signals the processes that are due; call it regularly. Returns whether any process runs, and
    * how long SIGKILL must wait so that those which have just become due get a whole grace period.

@@ -47,6 +47,11 @@ export class SignalWitness {
     return (this.#seenAtMs.get(name) ?? -Infinity) >= sinceMs;
   }
 
+  /** Like `sees`, but true only once for each report, if this process gets several signals at a time. */
+  async seesAnew(name: SignalName): Promise<boolean> {
+    return await this.sees(name) && this.#seenAtMs.delete(name);
+  }
+
   async close(): Promise<void> {
     tryOrUndefined(() => this.#shell.kill("SIGKILL"));
     await Promise.all([this.#shell.status, this.#shell.stdin.close().catch(() => {})]);
