@@ -7,6 +7,7 @@ import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { type Stored, TEXT_TYPE } from "../formats/entry.ts";
 import { jsonOfStored, typedVariants, withKeptType } from "../formats/kept_type.ts";
+import { variableName } from "../formats/variable_name.ts";
 import { readWholeInput } from "../io/input.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
 import { warn } from "../io/messages.ts";
@@ -95,12 +96,33 @@ export function putCommand(context: Context) {
     });
 }
 
-/** Looks at the first keys of the folder. A failure only costs the warning. */
-async function hasTypedNeighbour(client: KevaClient, key: Uint8Array): Promise<boolean> {
+/** How many keys of a folder are compared with a new one. */
+const NEIGHBOURS_MAX = 500;
+
+/** Looks at the first keys of the folder. A failure only costs the warnings. */
+async function warningsOfNewKey(
+  client: KevaClient,
+  key: Uint8Array,
+  { looksTyped }: { looksTyped: boolean },
+): Promise<string[]> {
   const prefix = key.subarray(0, key.lastIndexOf("/".charCodeAt(0)) + 1);
-  if (prefix.length === 0) return false;
-  const items = await Array.fromAsync(client.list({ prefix, limit: 50 })).catch(() => []);
-  return items.some(({ contentType }) => syntaxOf(contentType) !== undefined);
+  const nameOf = (one: Uint8Array) => new TextDecoder().decode(one.subarray(prefix.length));
+  // People copy such a name from the messages of `keva run`, where it stands for a nested key.
+  const looksLikeVariable = /^[A-Z][A-Z\d_]*$/.test(nameOf(key));
+  if (prefix.length === 0 || !(looksTyped || looksLikeVariable)) return [];
+  const items = await Array.fromAsync(client.list({ prefix, limit: NEIGHBOURS_MAX }))
+    .catch(() => []);
+  const warnings = items.filter((one) => variableName(nameOf(one.key)) === nameOf(key))
+    .filter((one) => nameOf(one.key) !== nameOf(key))
+    .map((one) =>
+      `and ${printedKey(one.key)} become one variable, so keva run refuses them; delete one of them`
+    );
+  if (looksTyped && items.some(({ contentType }) => syntaxOf(contentType) !== undefined)) {
+    warnings.push(
+      "is new, so it is a string; --content-type application/json gives it a type like the keys beside it",
+    );
+  }
+  return warnings;
 }
 
 async function withTypeOfKey(
@@ -112,11 +134,7 @@ async function withTypeOfKey(
   try {
     const old = await client.get(key);
     if (old) return withKeptType(old, given, warn);
-    if (looksTyped && await hasTypedNeighbour(client, key)) {
-      warn(
-        "is new, so it is a string; --content-type application/json gives it a type like the keys beside it",
-      );
-    }
+    for (const text of await warningsOfNewKey(client, key, { looksTyped })) warn(text);
     return given;
   } catch (error) {
     if (!(error instanceof KevaError)) throw error;

@@ -33,9 +33,8 @@ export function jsonOfStored({ value, contentType }: Stored): string | undefined
 export function withKeptType(old: Stored, given: Stored, warn: (warning: string) => void): Stored {
   const syntax = syntaxOf(old.contentType);
   if (syntax === undefined) {
-    if (isWordForBoolean(given) && !isWordForBoolean(old)) {
-      warn(`stays a string; keva put with --content-type ${JSON_TYPE} makes it a boolean`);
-    }
+    const kind = correctedKind(old, given);
+    if (kind) warn(`stays a string; keva put with --content-type ${JSON_TYPE} makes it ${kind}`);
     return given;
   }
   const before = jsonOfStored(old);
@@ -92,8 +91,14 @@ function kindOf(stored: Stored): string {
   return KINDS[jsonOfStored(stored)?.[0] ?? '"'] ?? "a number";
 }
 
-function isWordForBoolean({ value }: Stored): boolean {
-  return /^(true|false)\s*$/i.test(new TextDecoder().decode(value));
+/** The kind that `given` is meant to have, if it seems to correct a typo such as `flase` or `2o`. */
+function correctedKind(old: Stored, given: Stored): string | undefined {
+  const [before = "", after = ""] = [old, given].map(({ value }) =>
+    new TextDecoder().decode(value)
+  );
+  const hasBecome = (spelling: RegExp) => spelling.test(after) && !spelling.test(before);
+  if (hasBecome(/^(true|false)\s*$/i)) return "a boolean";
+  return hasBecome(/^-?\d+(\.\d+)?\s*$/) && /\d/.test(before) ? "a number" : undefined;
 }
 
 function isRespelled(text: string, json: string): boolean {

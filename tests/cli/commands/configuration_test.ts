@@ -417,6 +417,18 @@ test("no value changes its kind without a warning", async (t) => {
   await run("flase");
   assert.match((await t.keva("put p/a false")).stderr, /stays a string/);
   assert.equal((await t.keva("put p/a true")).stderr, "");
+  await run("2o");
+  assert.match((await t.keva("put p/a 25")).stderr, /stays a string; .* makes it a number/);
+  assert.equal((await t.keva("put p/a 26")).stderr, "");
+});
+
+test("put warns of a new key that becomes the same variable as another", async (t) => {
+  await t.keva("import --prefix p --format yaml", { stdin: "db:\n  host: a" });
+  assert.match(
+    (await t.keva("put p/DB_HOST b")).stderr,
+    /p\/DB_HOST and p\/db\/host become one variable/,
+  );
+  assert.equal((await t.keva("put p/DB_USER b")).stderr, "");
 });
 
 test("a new flag beside imported ones warns that it is a string", async (t) => {
