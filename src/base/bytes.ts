@@ -310,10 +310,12 @@ export class ByteReader {
   /** The ArrayBuffer of a long input, or null. Creating views on it is faster than `subarray`. */
   readonly #memory: ArrayBufferLike | null = null;
   readonly #start: number = 0;
-  #offset = 0;
+  #offset: number;
 
-  constructor(bytes: Uint8Array) {
+  /** Beginning at an `offset` is cheaper than making a view that begins there. */
+  constructor(bytes: Uint8Array, offset = 0) {
     this.#bytes = bytes;
+    this.#offset = offset;
     if (bytes.length < LONG_INPUT) return;
     this.#memory = bytes.buffer;
     this.#start = bytes.byteOffset;
@@ -347,6 +349,8 @@ export class ByteReader {
   u64(): number {
     const at = this.#take(8);
     const high = u32At(this.#bytes, at + 4);
+    // Without the multiplication, V8 keeps the result as an integer and allocates nothing for it.
+    if (high === 0) return u32At(this.#bytes, at);
     if (high >= 2 ** 21) throw new DecodeError(`integer past 2^53 at byte ${at}`);
     return high * HIGH + u32At(this.#bytes, at);
   }

@@ -171,5 +171,6 @@ export class ValueLoader {
 }
 
 function kept({ keptBytesMax = Infinity }: Wanted, bytes: Uint8Array): Uint8Array {
+  if (keptBytesMax === 0) return EMPTY;
   return bytes.length > keptBytesMax ? bytes.slice(0, keptBytesMax) : bytes;
 }

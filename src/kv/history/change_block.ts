@@ -236,13 +236,21 @@ export class ChangeBlock {
     return this.#u64(storedItemRevisionAt(this.bytes, this.#replacedAt(at)));
   }
 
+  /** The written item, with the caller's copy of its key. */
+  written(at: number, key: Uint8Array): StoredItem | null {
+    const flags = this.#flags(at);
+    if (!(flags & WRITTEN.exists)) return null;
+    const reader = new ByteReader(this.bytes, this.#start(at) + KEY_AT + this.#keyBytes(at));
+    return readStoredItem(reader, key, flags & WRITTEN.expires ? reader.u64() : 0);
+  }
+
   /** The replaced item, with the caller's copy of its key. */
   previous(at: number, key: Uint8Array): StoredItem | null {
     const flags = this.#flags(at);
     if (!(flags & REPLACED.exists)) return null;
     const itemAt = this.#replacedAt(at);
     const expiresMs = flags & REPLACED.expires ? this.#u64(itemAt - EXPIRY_BYTES) : 0;
-    return readStoredItem(new ByteReader(this.bytes.subarray(itemAt)), key, expiresMs);
+    return readStoredItem(new ByteReader(this.bytes, itemAt), key, expiresMs);
   }
 
   /** In a leaf of the index, the number of the first change whose key is not below `key`. */

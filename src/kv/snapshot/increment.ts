@@ -16,13 +16,14 @@ import {
   compareBytes,
   decode,
   DecodeError,
+  EMPTY,
   err,
   ok,
   type Result,
 } from "../../base/mod.ts";
 import type { ValueStore, Wanted } from "../../values/mod.ts";
 import { ReplicatedData } from "../data.ts";
-import { ChangeBlock, endOf, type StoredChange } from "../history/change_block.ts";
+import { ChangeBlock, endOf } from "../history/change_block.ts";
 import { ChangeSorter } from "../history/index/sorter.ts";
 import { readStoredItem } from "../items/item_codec.ts";
 import {
@@ -112,7 +113,8 @@ class ItemMerge {
   readonly #blocks: ChangeBlock[] = [];
   readonly #numbers: number[] = [];
   #taken = 0;
-  #next: StoredChange | undefined;
+  /** The key of the next of these changes. */
+  #next: Uint8Array | undefined;
 
   constructor(data: ReplicatedData, places: CheckpointReader, checkpointIndex: Revision) {
     this.#data = data;
@@ -148,7 +150,7 @@ class ItemMerge {
       this.#numbers.push(at);
     });
     for (const _step of sorting) await pause(0);
-    this.#advance();
+    this.#next = this.#keyOfNext();
     return ok(count);
   }
 
@@ -195,7 +197,7 @@ class ItemMerge {
       const stored = readStoredItem(reader, reader.bytes());
       let order = -1;
       while (order < 0) {
-        order = this.#next === undefined ? 1 : compareBytes(this.#next.key, stored.key);
+        order = this.#next === undefined ? 1 : compareBytes(this.#next, stored.key);
         if (order <= 0) this.#addNext();
       }
       if (order > 0) this.#add(stored);
@@ -211,14 +213,14 @@ class ItemMerge {
   }
 
   #addNext(): void {
-    const { item } = this.#next as StoredChange;
-    if (item !== null) this.#add(item);
-    this.#advance();
+    const at = this.#taken++;
+    const item = this.#blocks[at]?.written(this.#numbers[at] as number, this.#next as Uint8Array);
+    if (item) this.#add(item);
+    this.#next = this.#keyOfNext();
   }
 
-  #advance(): void {
-    const at = this.#taken++;
-    this.#next = this.#blocks[at]?.change(this.#numbers[at] as number);
+  #keyOfNext(): Uint8Array | undefined {
+    return this.#blocks[this.#taken]?.key(this.#numbers[this.#taken] as number);
   }
 
   #add(stored: StoredItem): void {
@@ -235,7 +237,7 @@ class ItemMerge {
 function writtenPlaces(block: ChangeBlock, first: number): Wanted[] {
   const places: Wanted[] = [];
   for (let at = first; at < block.length; at++) {
-    const { file = 0, offset = 0, length = 0, check = 0 } = block.change(at).item ?? {};
+    const { file = 0, offset = 0, length = 0, check = 0 } = block.written(at, EMPTY) ?? {};
     if (length > 0) places.push({ file, offset, length, check, keptBytesMax: 0 });
   }
   return places;
