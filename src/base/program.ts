@@ -34,6 +34,8 @@ export type GuardedProgram = {
   signal(name: SignalName | "SIGKILL"): Promise<readonly number[]>;
   /** Passes on a signal that this process has got, unless the program has got it too. */
   passOn(name: SignalName): void;
+  /** From now on, the program gets SIGKILL without a grace period if this process is killed. */
+  endWithParent?(): void;
   /**
    * Whether the program itself has sent a signal that this process has got. In a terminal both are
    * in one process group, which a script signals with `kill 0`.

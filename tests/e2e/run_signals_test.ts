@@ -88,16 +88,58 @@ for (
   });
 }
 
-runTest("a program ends at once if keva is killed after SIGTERM", [], async (t) => {
-  const process = t.keva(["run", "a/", "--grace", "3600", "--", "sh", "-c", REPORTER]);
-  const [, pid] = await process.line(/start (\d+)/);
-  process.signal("SIGTERM");
-  await process.line(/got TERM/);
-  process.signal("SIGKILL");
-  const stat = () => Deno.readTextFile(`/proc/${pid}/stat`).catch(() => ") Z ");
-  await until("the program ends", async () => (await stat()).includes(") Z "));
-  assert.deepEqual(process.text.match(/got \w+/g), ["got TERM"]);
+runTest("a job outside of a signalled group may take longer than --grace", [
+  SETSID,
+  program("perl", "perl", "-v"),
+], async (t, directory) => {
+  const command = ["--grace", "0.2", "--", "perl", "-e", EMPLOYER, "own"];
+  const process = t.under("setsid", (words) => [...words, ...command]);
+  await process.line(/start/);
+  Deno.kill(-process.pid, "SIGTERM");
+  await process.line(/got/);
+  await pause(2_000);
+  Deno.writeTextFileSync(`${directory}/over`, "");
+  assert.equal((await process.line(/job (\d+)/))[1], "0");
 });
+
+runTest("SIGINT reaches a server below a wrapper and its shell, as under npm", [], async (t) => {
+  const wrapper = `process.on("SIGINT", () => {});
+    child_process.spawn("sh", ["-c", 'sh -c "$0"; :', process.argv[1]], { stdio: "inherit" });`;
+  const process = t.keva(["run", "a/", "--", "node", "-e", wrapper, REPORTER]);
+  await process.line(/start/);
+  process.signal("SIGINT");
+  await process.line(/got INT/);
+});
+
+for (const isRestarting of [false, true]) {
+  const when = isRestarting ? "during a restart" : "at a stop";
+  runTest(`a program ends at once if keva is killed after SIGTERM ${when}`, [], async (t) => {
+    const process = t.keva([
+      "run",
+      "a/",
+      "--restart",
+      "--grace",
+      "3600",
+      "--",
+      "sh",
+      "-c",
+      REPORTER,
+    ]);
+    const [, pid] = await process.line(/start (\d+)/);
+    if (isRestarting) {
+      await t.client.put("a/A", "2");
+      await process.line(/got TERM/);
+    }
+    process.signal("SIGTERM");
+    if (!isRestarting) await process.line(/got TERM/);
+    process.signal("SIGUSR2");
+    await process.line(/got USR2/);
+    process.signal("SIGKILL");
+    const stat = () => Deno.readTextFile(`/proc/${pid}/stat`).catch(() => ") Z ");
+    await until("the program ends", async () => (await stat()).includes(") Z "));
+    assert.deepEqual(process.text.match(/got TERM/g), ["got TERM"]);
+  });
+}
 
 runTest(
   "at a stop the key goes first, children finish, and keva ends by the signal",

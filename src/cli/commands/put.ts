@@ -90,39 +90,44 @@ export function putCommand(context: Context) {
       const fault = isJsonType(given.contentType) &&
         jsonFault(new TextDecoder().decode(given.value));
       if (fault) warnings.push(`is not the JSON that its type says: ${fault.text}`);
+      warnings.push(...await clashWarnings(client, key));
       for (const text of warnings) warn(context, `${printedKey(key)} ${text}`);
       const line = options.json ? JSON.stringify({ revision }) : `stored at revision ${revision}`;
       context.stdout.write(`${line}\n`);
     });
 }
 
-/** How many keys of a folder are compared with a new one. */
+/** How many keys of a folder are compared with the key. */
 const NEIGHBOURS_MAX = 500;
 
-/** Looks at the first keys of the folder. A failure only costs the warnings. */
-async function warningsOfNewKey(
-  client: KevaClient,
-  key: Uint8Array,
-  { looksTyped }: { looksTyped: boolean },
-): Promise<string[]> {
-  const prefix = key.subarray(0, key.lastIndexOf("/".charCodeAt(0)) + 1);
-  const nameOf = (one: Uint8Array) => new TextDecoder().decode(one.subarray(prefix.length));
-  // People copy such a name from the messages of `keva run`, where it stands for a nested key.
-  const looksLikeVariable = /^[A-Z][A-Z\d_]*$/.test(nameOf(key));
-  if (prefix.length === 0 || !(looksTyped || looksLikeVariable)) return [];
-  const items = await Array.fromAsync(client.list({ prefix, limit: NEIGHBOURS_MAX }))
-    .catch(() => []);
-  const warnings = items.filter((one) => variableName(nameOf(one.key)) === nameOf(key))
-    .filter((one) => nameOf(one.key) !== nameOf(key))
+function folderOf(key: Uint8Array): Uint8Array {
+  return key.subarray(0, key.lastIndexOf("/".charCodeAt(0)) + 1);
+}
+
+/** The first keys of a folder. A failure only costs a warning. */
+async function firstKeysIn(client: KevaClient, prefix: Uint8Array) {
+  if (prefix.length === 0) return [];
+  return await Array.fromAsync(client.list({ prefix, limit: NEIGHBOURS_MAX })).catch(() => []);
+}
+
+async function hasTypedNeighbour(client: KevaClient, key: Uint8Array): Promise<boolean> {
+  const items = await firstKeysIn(client, folderOf(key));
+  return items.some(({ contentType }) => syntaxOf(contentType) !== undefined);
+}
+
+/** People copy a name such as DB_POOL from the messages of `keva run`, where it stands for db/pool. */
+async function clashWarnings(client: KevaClient, key: Uint8Array): Promise<string[]> {
+  const folder = folderOf(key);
+  const nameOf = (one: Uint8Array) => new TextDecoder().decode(one.subarray(folder.length));
+  const name = nameOf(key);
+  if (!/^[A-Z][A-Z\d_]*$/.test(name)) return [];
+  return (await firstKeysIn(client, folder))
+    .filter((one) => nameOf(one.key) !== name && variableName(nameOf(one.key)) === name)
     .map((one) =>
-      `and ${printedKey(one.key)} become one variable, so keva run refuses them; delete one of them`
+      `and ${
+        printedKey(one.key)
+      } become one variable, so keva run refuses them by default; delete one of them`
     );
-  if (looksTyped && items.some(({ contentType }) => syntaxOf(contentType) !== undefined)) {
-    warnings.push(
-      "is new, so it is a string; --content-type application/json gives it a type like the keys beside it",
-    );
-  }
-  return warnings;
 }
 
 async function withTypeOfKey(
@@ -134,7 +139,11 @@ async function withTypeOfKey(
   try {
     const old = await client.get(key);
     if (old) return withKeptType(old, given, warn);
-    for (const text of await warningsOfNewKey(client, key, { looksTyped })) warn(text);
+    if (looksTyped && await hasTypedNeighbour(client, key)) {
+      warn(
+        "is new, so it is a string; --content-type application/json gives it a type like the keys beside it",
+      );
+    }
     return given;
   } catch (error) {
     if (!(error instanceof KevaError)) throw error;

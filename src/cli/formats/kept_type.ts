@@ -98,7 +98,8 @@ function correctedKind(old: Stored, given: Stored): string | undefined {
   );
   const hasBecome = (spelling: RegExp) => spelling.test(after) && !spelling.test(before);
   if (hasBecome(/^(true|false)\s*$/i)) return "a boolean";
-  return hasBecome(/^-?\d+(\.\d+)?\s*$/) && /\d/.test(before) ? "a number" : undefined;
+  const hasOneTypo = /^(?=.*\d)\d*\D\d*$/.test(before);
+  return hasOneTypo && hasBecome(/^-?(0|[1-9]\d*)(\.\d+)?\s*$/) ? "a number" : undefined;
 }
 
 function isRespelled(text: string, json: string): boolean {

@@ -167,6 +167,8 @@ export class Supervisor {
     // Without a terminal it asks for a reload, which the restart does anyway.
     const isRestarting = this.#hasRun && (run === undefined || run.isStopping);
     if (name === "SIGHUP" && isRestarting && !this.#context.stdin.isTerminal) return;
+    // A service manager that kills this process now has waited already, and may start a successor.
+    if (["SIGTERM", "SIGINT", "SIGQUIT"].includes(name)) run?.program.endWithParent?.();
     if (!(name === "SIGTERM" && run?.isStopping)) run?.program.passOn(name);
     if (name !== "SIGTERM" && !ENDING_SIGNALS.includes(name)) return;
     if (name === "SIGTERM" || run === undefined || run.isStopping) {

@@ -26,7 +26,7 @@ import {
   newMark,
   ProcessTree,
 } from "./process_family.ts";
-import { kindOf, type ProcessKind } from "./shell_scripts.ts";
+import { kindOf, type ProcessKind, runsShell } from "./shell_scripts.ts";
 import { SignalWitness } from "./signal_witness.ts";
 import { ProgramChildren } from "./program_children.ts";
 
@@ -44,8 +44,6 @@ const GUARD_DELAY_SHARE = 0.2;
 
 /** A terminal sends these to a whole process group. */
 const TERMINAL_SIGNALS: readonly SignalName[] = ["SIGINT", "SIGQUIT", "SIGWINCH"];
-/** Service managers stop a program with one of these, and send SIGKILL when their own wait is over. */
-const STOP_SIGNALS: readonly SignalName[] = ["SIGTERM", "SIGINT", "SIGQUIT"];
 
 type Variables = Readonly<Record<string, string>>;
 
@@ -137,6 +135,7 @@ class Program implements GuardedProgram {
   #looking: ReturnType<typeof setTimeout> | undefined;
   /** When all its processes last got a signal that asks them to end. */
   #interruptedAt = -Infinity;
+  #endsWithParent = false;
   readonly #passedOn = new Set<SignalName>();
   /** Which of its processes have got SIGTERM. */
   #terminated: "main" | "all" | undefined;
@@ -198,6 +197,11 @@ class Program implements GuardedProgram {
     this.#passing = this.#passOn(name);
   }
 
+  endWithParent(): void {
+    this.#endsWithParent = true;
+    this.#tellGuard(true);
+  }
+
   hasSent(name: SignalName): Promise<boolean> | false {
     const { witness, mark } = this.#options;
     if (mark === undefined || witness === undefined || this.#kind !== "stoppingScript") {
@@ -209,7 +213,6 @@ class Program implements GuardedProgram {
   /** Gives a signal to the processes that would have got it if the program ran alone. */
   async #passOn(name: SignalName): Promise<void> {
     this.#passedOn.add(name);
-    if (this.#stopped === undefined) this.#tellGuard(false);
     const due = await this.#whoLacks(name);
     if (due !== "main" && (name === "SIGINT" || name === "SIGQUIT")) {
       this.#interruptedAt = performance.now();
@@ -234,7 +237,7 @@ class Program implements GuardedProgram {
       : await Promise.all([witness.sees(name), groupWitness?.seesAnew(name)]);
     if (hasGotIt) return "nobody";
     // A shell would wait for its command without passing the signal on, and so never stop.
-    const isForScript = TERMINAL_SIGNALS.includes(name) && this.#kind !== "program";
+    const isForScript = TERMINAL_SIGNALS.includes(name) && runsShell(this.#pid as number);
     return isForGroup || isForScript ? "group" : "main";
   }
 
@@ -288,7 +291,7 @@ class Program implements GuardedProgram {
     // The search finds the latest children while their parent still runs.
     await this.#processes?.signal(0);
     // The signal that has ended the program may not have been handled here yet.
-    const ending = STOP_SIGNALS.find((name) => name === this.endedBy);
+    const ending = (["SIGTERM", "SIGINT"] as const).find((name) => name === this.endedBy);
     if (ending && !this.#passedOn.has(ending)) this.passOn(ending);
     await this.#passing;
     if (this.#terminated === "all") return;
@@ -316,13 +319,11 @@ class Program implements GuardedProgram {
     const { stopsChildren, graceMs, mark } = this.#options;
     // The commands of a script may need a second grace period.
     const extraMs = stopsChildren ? graceMs : 0;
-    // Whoever kills this process after a stop signal has waited already, and may start a successor.
-    const hadGrace = STOP_SIGNALS.some((name) => this.#passedOn.has(name));
     const order: Order = {
       pid: this.#pid,
       killAtWallMs: Date.now() + this.#deadline.leftMs + extraMs,
-      graceMs: hadGrace ? 0 : graceMs,
-      isStopping: isStopping || hadGrace,
+      graceMs: this.#endsWithParent ? 0 : graceMs,
+      isStopping: isStopping || this.#endsWithParent,
       mark,
     };
     // A failed write is ignored: without the guard, this process still stops the program.

@@ -60,11 +60,9 @@ export class ProgramChildren {
     this.#readers = readersAmong(new Set([program, ...this.#startedBy.keys()]), all);
   }
 
-  /** Records processes that have got SIGTERM together with the program. */
+  /** Records processes that have got SIGTERM together with the program, and so get no other. */
   noteSignalled(pids: readonly number[]): void {
-    for (const pid of pids) {
-      for (const times of [this.#dueAt, this.#sentAt]) times.set(pid, performance.now());
-    }
+    for (const pid of pids) this.#dueAt.set(pid, Infinity);
   }
 
   /**

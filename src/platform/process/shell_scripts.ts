@@ -1,6 +1,7 @@
 /** Tells from /proc whether a process is a shell script, and whether it stops its own commands. */
 
 import { tryOrUndefined } from "../calls.ts";
+import { processesInProc } from "./process_family.ts";
 
 const SHELL = /\/((ba|da|a|k|z)?sh|busybox)$/;
 const SIGINT_BIT = 1 << 1;
@@ -39,6 +40,13 @@ export function kindOf(pid: number, { endsByItself = false } = {}): ProcessKind 
   const mayStop = STOPPING_WORD.test(text ?? "") ||
     (hasTrap && (text === undefined || hasUnseenTrap(text)));
   return mayStop ? "stoppingScript" : "script";
+}
+
+/** Whether the process is a shell or has started one, as `npm start` does. True if that is unknown. */
+export function runsShell(pid: number): boolean {
+  if (kindOf(pid) !== "program") return true;
+  return processesInProc().filter(({ parent }) => parent === pid)
+    .some((child) => (kindOf(child.pid) ?? "program") !== "program");
 }
 
 /** A shell starts its background jobs like this, so that Ctrl-C does not reach them. */

@@ -419,13 +419,15 @@ test("no value changes its kind without a warning", async (t) => {
   assert.equal((await t.keva("put p/a true")).stderr, "");
   await run("2o");
   assert.match((await t.keva("put p/a 25")).stderr, /stays a string; .* makes it a number/);
-  assert.equal((await t.keva("put p/a 26")).stderr, "");
+  for (const value of ["26", "1.2.3", "1.10", "3fa9c1d", "123456", "v1", "007"]) {
+    assert.equal((await t.keva(`put p/a ${value}`)).stderr, "", value);
+  }
 });
 
 test("put warns of a new key that becomes the same variable as another", async (t) => {
   await t.keva("import --prefix p --format yaml", { stdin: "db:\n  host: a" });
   assert.match(
-    (await t.keva("put p/DB_HOST b")).stderr,
+    (await t.keva("put p/DB_HOST b --content-type text/plain")).stderr,
     /p\/DB_HOST and p\/db\/host become one variable/,
   );
   assert.equal((await t.keva("put p/DB_USER b")).stderr, "");
