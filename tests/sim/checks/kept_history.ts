@@ -24,6 +24,8 @@ export class KeptHistory {
   readonly #options: Options;
   /** Up to which revision each node may have dropped its history. */
   readonly #excused = new Map<string, number>();
+  /** The last erasure that each node was seen to have finished. */
+  readonly #erased = new WeakMap<Node, number>();
   #isActive: boolean;
 
   constructor(options: Options) {
@@ -62,6 +64,7 @@ export class KeptHistory {
       const node = cluster.node(id);
       const { level, history: { floor, floorCause } } = node.state;
       if (level < CHECKPOINT_FORMAT_LEVEL) this.excuse(id);
+      const wasErasing = this.#wasErasing(node);
       if (node.state.isClosed || floor <= (this.#excused.get(id) ?? 0)) continue;
       const ageMs = Math.round(timeline.ageMs(floor));
       const [isOld, hasTrouble] = [ageMs >= swarm.historyMs, isInTrouble(id)];
@@ -70,9 +73,9 @@ export class KeptHistory {
         size: hasTrouble,
         space: hasTrouble,
         damage: hasTrouble,
-        erasure: isErasing(node),
+        erasure: wasErasing,
         // A start finds the files of dropped changes missing, and does not know why.
-        start: isOld || hasTrouble || isErasing(node),
+        start: isOld || hasTrouble || wasErasing,
       }[floorCause];
       assert.ok(
         isTrue,
@@ -81,8 +84,12 @@ export class KeptHistory {
       this.#excused.set(id, floor);
     }
   }
-}
 
-function isErasing(node: Node): boolean {
-  return ERASURE.revision(node.state) > (node.status().erasure?.doneRevision ?? 0);
+  /** Whether `node` has been erasing since the last check. It may drop history and finish in one step. */
+  #wasErasing(node: Node): boolean {
+    const revision = ERASURE.revision(node.state);
+    if (revision <= (this.#erased.get(node) ?? 0)) return false;
+    this.#erased.set(node, node.status().erasure?.doneRevision ?? 0);
+    return true;
+  }
 }
