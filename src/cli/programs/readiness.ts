@@ -15,8 +15,15 @@ export type ReadinessOptions = {
   readonly settle: number;
 };
 
-/** Resolves with what is wrong, if anything. After an abort, the result means nothing. */
-export type Readiness = (variables: Variables, signal: AbortSignal) => Promise<string | undefined>;
+/**
+ * Resolves with what is wrong, if anything. After an abort, the result means nothing. `onAnswer` is
+ * called when the line `ready` has succeeded, before the program has had time to settle.
+ */
+export type Readiness = (
+  variables: Variables,
+  signal: AbortSignal,
+  onAnswer: () => void,
+) => Promise<string | undefined>;
 
 export function readiness(
   context: Context,
@@ -27,7 +34,7 @@ export function readiness(
   if (run === undefined) throw cannotRunError(["/bin/sh"], { isMissing: true, reason: "" });
   const pause = (ms: number, signal: AbortSignal) =>
     unlessAborted(sleep(clock, ms), signal).catch(() => {});
-  return async (given, outer) => {
+  return async (given, outer, onAnswer) => {
     const late = new AbortController();
     const timer = clock.after(readyWithin * 1000, () => late.abort());
     const [variables, signal] = [Object.fromEntries(given), AbortSignal.any([outer, late.signal])];
@@ -38,6 +45,7 @@ export function readiness(
     }
     timer.cancel();
     if (signal.aborted) return `it was not ready within ${readyWithin} s`;
+    if (run) onAnswer();
     await pause(settle * 1000, outer);
     return undefined;
   };

@@ -69,18 +69,23 @@ export class RestartsInTurn {
   async #try(reading: Reading): Promise<void> {
     const { supervisor, group, registration, check, signal } = this.#options;
     const { variables } = this.#tried = reading;
-    const failure = await supervisor.start(variables, (signal) => check(variables, signal));
+    // A deployment stops the next instance as soon as this one answers, so callers must know of it.
+    let registering: Promise<void> | undefined;
+    const register = () => registering ??= registration?.resume(signal);
+    const failure = await supervisor.start(variables, (ended) => check(variables, ended, register));
     if (failure) {
       warn(
         this.#context,
         `the program of ${group.instance} has failed, so no other instance restarts: ${failure}; ` +
           `it starts again at the next change, or in ${RETRY_SECONDS} s`,
       );
+      await registering;
+      await registration?.end();
       return await this.#persist(() => group.reportFailure(failure, signal));
     }
     this.#good = reading;
     this.#options.environment.accept(reading);
-    await registration?.resume(signal);
+    await register();
     await this.#persist(() => group.reportReady(reading, signal));
     printNotice(this.#context, "the program is ready");
   }
