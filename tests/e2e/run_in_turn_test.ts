@@ -115,3 +115,21 @@ clusterTest("deleting a wrong override is a correction", { nodes: 1 }, async ({ 
   await t.client.delete("b/A");
   await until("the former value", () => starts(process).at(-1) === "start 1");
 });
+
+clusterTest(
+  "an instance is registered while it settles, and no longer once it fails",
+  { nodes: 1 },
+  async ({ cluster }) => {
+    await cluster.start();
+    await using t = setting(cluster);
+    await t.client.put("a/a/b", "old");
+    await t.client.put("a/A_B", "new");
+    const flags = "--one-at-a-time a/turns --settle 3600 --ready true --register s/x=x".split(" ");
+    const process = t.keva(["run", "a/", ...flags, "--", "sh", "-c", `echo start $A_B; ${WAIT}`]);
+    await process.line(/start new/);
+    await until("the key", () => t.client.get("s/x"));
+    Deno.writeTextFileSync(`${cluster.directory}/over`, "");
+    await process.line(/has failed/);
+    await until("no key", async () => await t.client.get("s/x") === null);
+  },
+);

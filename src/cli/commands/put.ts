@@ -111,7 +111,12 @@ async function firstKeysIn(client: KevaClient, prefix: Uint8Array) {
 }
 
 async function hasTypedNeighbour(client: KevaClient, key: Uint8Array): Promise<boolean> {
-  const items = await firstKeysIn(client, folderOf(key));
+  const folder = folderOf(key);
+  const items = await firstKeysIn(client, folder);
+  // The first key of a new folder belongs with the keys of the folder around it.
+  if (items.length === 0 && folder.length > 0) {
+    return await hasTypedNeighbour(client, folder.subarray(0, -1));
+  }
   return items.some(({ contentType }) => syntaxOf(contentType) !== undefined);
 }
 
@@ -126,7 +131,7 @@ async function clashWarnings(client: KevaClient, key: Uint8Array): Promise<strin
     .map((one) =>
       `and ${
         printedKey(one.key)
-      } become one variable, so keva run refuses them by default; delete one of them`
+      } become one variable, so keva run uses only the newer; delete one of them`
     );
 }
 

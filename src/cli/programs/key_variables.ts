@@ -43,7 +43,11 @@ export type Variables = ReadonlyMap<string, string>;
 
 export type PrefixItems = {
   readonly prefix: Uint8Array;
-  readonly items: readonly { readonly key: Uint8Array; readonly value: Uint8Array }[];
+  readonly items: readonly {
+    readonly key: Uint8Array;
+    readonly value: Uint8Array;
+    readonly revision?: number;
+  }[];
 };
 
 export type VariableOptions = {
@@ -59,7 +63,10 @@ export type KeyVariables = {
   readonly warnings: readonly string[];
 };
 
-/** Later prefixes override earlier ones. Throws {@link CommandError} if the result is ambiguous. */
+/**
+ * Later prefixes override earlier ones. Of two keys of a prefix that become one variable, the one that
+ * was written last counts. Throws {@link CommandError} if they were written together.
+ */
 export function keyVariables(
   prefixes: readonly PrefixItems[],
   { allow, uppercase, separator }: VariableOptions,
@@ -68,8 +75,8 @@ export function keyVariables(
   const warnings: string[] = [];
   let bytes = 0;
   for (const { prefix, items } of prefixes) {
-    const keys = new Map<string, Uint8Array>();
-    for (const { key, value } of items) {
+    const keys = new Map<string, { key: Uint8Array; revision: number }>();
+    for (const { key, value, revision = 0 } of items) {
       const given = variableName(new TextDecoder().decode(key.subarray(prefix.length)), separator);
       const name = uppercase ? given.toUpperCase() : given;
       const [text, other] = [fromUtf8(value), keys.get(name)];
@@ -81,11 +88,14 @@ export function keyVariables(
       } else if (!text.ok || text.value.includes("\0")) leaveOut("its value is not text");
       else if (name.length + value.length > VARIABLE_BYTES_MAX) {
         leaveOut("its value is too long for a variable");
-      } else if (other !== undefined) {
-        const both = `${printedKey(other)} and ${printedKey(key)}`;
+      } else if (other?.revision === revision) {
+        const both = `${printedKey(other.key)} and ${printedKey(key)}`;
         throw new CommandError(`${both} both become the variable ${name}; delete one of them`);
+      } else if (other !== undefined && other.revision > revision) {
+        warnings.push(clashText(name, { older: key, newer: other.key }));
       } else {
-        keys.set(name, key);
+        if (other) warnings.push(clashText(name, { older: other.key, newer: key }));
+        keys.set(name, { key, revision });
         variables.set(name, text.value);
       }
     }
@@ -94,6 +104,13 @@ export function keyVariables(
   if (bytes <= ENVIRONMENT_BYTES_MAX) return { variables, warnings };
   const most = bytesText(ENVIRONMENT_BYTES_MAX);
   throw new CommandError(`the variables would take more than ${most}; name a longer prefix`);
+}
+
+function clashText(name: string, { older, newer }: Record<"older" | "newer", Uint8Array>): string {
+  return `${printedKey(older)} is left out: ${
+    printedKey(newer)
+  } is newer, and becomes ${name} too; ` +
+    "delete one of them";
 }
 
 export function changedNames(before: Variables, after: Variables): string[] {

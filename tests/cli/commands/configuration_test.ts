@@ -435,7 +435,9 @@ test("put warns of a new key that becomes the same variable as another", async (
 
 test("a new flag beside imported ones warns that it is a string", async (t) => {
   await t.keva("import --prefix p --format yaml", { stdin: "a: true" });
-  assert.match((await t.keva("put p/b false")).stderr, /is new, so it is a string/);
+  for (const key of ["p/b", "p/features/new/b"]) {
+    assert.match((await t.keva(`put ${key} false`)).stderr, /is new, so it is a string/);
+  }
   for (const line of ["p/c word", "q/a 1", "q/b 2"]) {
     assert.equal((await t.keva(`put ${line}`)).stderr, "");
   }

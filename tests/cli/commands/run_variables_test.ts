@@ -46,3 +46,13 @@ Deno.test("values that no variable can hold are left out, and ambiguous names ar
   const twice = under("a/", { A_B: "1", "a/b": "2" });
   assert.throws(() => keyVariables([twice], { allow: [] }), /both become the variable A_B/);
 });
+
+Deno.test("of two keys that become one variable, the newer counts", () => {
+  for (const [revisions, newer] of [[[5, 6], "2"], [[6, 5], "1"]] as const) {
+    const { prefix, items } = under("a/", { A_B: "1", "a/b": "2" });
+    const dated = items.map((item, at) => ({ ...item, revision: revisions[at] as number }));
+    const { variables, warnings } = keyVariables([{ prefix, items: dated }], { allow: [] });
+    assert.deepEqual([...variables], [["A_B", newer]]);
+    assert.match(warnings.join(), /is newer, and becomes A_B too/);
+  }
+});
