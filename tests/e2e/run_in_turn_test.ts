@@ -124,12 +124,15 @@ clusterTest(
     await using t = setting(cluster);
     await t.client.put("a/a/b", "old");
     await t.client.put("a/A_B", "new");
+    const script =
+      `(trap '' TERM; echo start $A_B; ${WAIT}) & until [ -e fail ]; do sleep 0.05; done`;
     const flags = "--one-at-a-time a/turns --settle 3600 --ready true --register s/x=x".split(" ");
-    const process = t.keva(["run", "a/", ...flags, "--", "sh", "-c", `echo start $A_B; ${WAIT}`]);
+    const process = t.keva(["run", "a/", "--grace", "3600", ...flags, "--", "sh", "-c", script]);
     await process.line(/start new/);
     await until("the key", () => t.client.get("s/x"));
+    Deno.writeTextFileSync(`${cluster.directory}/fail`, "");
+    await until("no key", async () => await t.client.get("s/x") === null);
     Deno.writeTextFileSync(`${cluster.directory}/over`, "");
     await process.line(/has failed/);
-    await until("no key", async () => await t.client.get("s/x") === null);
   },
 );

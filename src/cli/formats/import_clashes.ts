@@ -46,7 +46,7 @@ export async function clashesOf(
     if (other === undefined || names.has(name) || placeholders.has(name)) return [];
     const harm = nested
       ? "cannot be nested in exports and live objects"
-      : "become one variable, so keva run uses only the newer";
+      : "become one variable, so keva run cannot use both";
     return `${printedKey(key)} and the new ${
       printedKey(other)
     } ${harm}; delete the first, or use --prune`;

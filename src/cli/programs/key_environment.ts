@@ -101,14 +101,10 @@ export class KeyEnvironment {
     const items = [];
     let bytes = 0;
     for await (
-      const { key, value = EMPTY, lease, revision } of client.list({
-        prefix,
-        values: true,
-        ...options,
-      })
+      const { key, value = EMPTY, lease } of client.list({ prefix, values: true, ...options })
     ) {
       // A program that takes a lock under its prefix would otherwise restart itself.
-      if (!isOwn(key) && !isLockKey(key, lease)) items.push({ key, value, revision });
+      if (!isOwn(key) && !isLockKey(key, lease)) items.push({ key, value });
       bytes += key.length + value.length;
       if (bytes <= limits.configurationBytesMax) continue;
       const most = bytesText(limits.configurationBytesMax);

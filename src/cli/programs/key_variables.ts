@@ -43,11 +43,7 @@ export type Variables = ReadonlyMap<string, string>;
 
 export type PrefixItems = {
   readonly prefix: Uint8Array;
-  readonly items: readonly {
-    readonly key: Uint8Array;
-    readonly value: Uint8Array;
-    readonly revision?: number;
-  }[];
+  readonly items: readonly { readonly key: Uint8Array; readonly value: Uint8Array }[];
 };
 
 export type VariableOptions = {
@@ -64,8 +60,8 @@ export type KeyVariables = {
 };
 
 /**
- * Later prefixes override earlier ones. Of two keys of a prefix that become one variable, the one that
- * was written last counts. Throws {@link CommandError} if they were written together.
+ * Later prefixes override earlier ones, and a key that is spelled like its variable overrides one
+ * that is converted to it. Throws {@link CommandError} if the result is ambiguous.
  */
 export function keyVariables(
   prefixes: readonly PrefixItems[],
@@ -75,27 +71,28 @@ export function keyVariables(
   const warnings: string[] = [];
   let bytes = 0;
   for (const { prefix, items } of prefixes) {
-    const keys = new Map<string, { key: Uint8Array; revision: number }>();
-    for (const { key, value, revision = 0 } of items) {
-      const given = variableName(new TextDecoder().decode(key.subarray(prefix.length)), separator);
+    const keys = new Map<string, Uint8Array>();
+    const spelled = (key: Uint8Array) => new TextDecoder().decode(key.subarray(prefix.length));
+    const spellings = new Set(items.map(({ key }) => spelled(key)));
+    for (const { key, value } of items) {
+      const given = variableName(spelled(key), separator);
       const name = uppercase ? given.toUpperCase() : given;
       const [text, other] = [fromUtf8(value), keys.get(name)];
       const leaveOut = (reason: string) =>
         warnings.push(`${printedKey(key)} is left out: ${reason}`);
       if (name === "") leaveOut("it is the prefix itself, and has no name");
-      else if (UNSAFE.test(name) && !allow.includes(name)) {
+      else if (spelled(key) !== name && spellings.has(name)) {
+        leaveOut(`${printedKey(prefix)}${name} overrides it; delete one of them`);
+      } else if (UNSAFE.test(name) && !allow.includes(name)) {
         leaveOut(`${name} can change what the program runs or trusts; --allow ${name} sets it`);
       } else if (!text.ok || text.value.includes("\0")) leaveOut("its value is not text");
       else if (name.length + value.length > VARIABLE_BYTES_MAX) {
         leaveOut("its value is too long for a variable");
-      } else if (other?.revision === revision) {
-        const both = `${printedKey(other.key)} and ${printedKey(key)}`;
+      } else if (other !== undefined) {
+        const both = `${printedKey(other)} and ${printedKey(key)}`;
         throw new CommandError(`${both} both become the variable ${name}; delete one of them`);
-      } else if (other !== undefined && other.revision > revision) {
-        warnings.push(clashText(name, { older: key, newer: other.key }));
       } else {
-        if (other) warnings.push(clashText(name, { older: other.key, newer: key }));
-        keys.set(name, { key, revision });
+        keys.set(name, key);
         variables.set(name, text.value);
       }
     }
@@ -104,13 +101,6 @@ export function keyVariables(
   if (bytes <= ENVIRONMENT_BYTES_MAX) return { variables, warnings };
   const most = bytesText(ENVIRONMENT_BYTES_MAX);
   throw new CommandError(`the variables would take more than ${most}; name a longer prefix`);
-}
-
-function clashText(name: string, { older, newer }: Record<"older" | "newer", Uint8Array>): string {
-  return `${printedKey(older)} is left out: ${
-    printedKey(newer)
-  } is newer, and becomes ${name} too; ` +
-    "delete one of them";
 }
 
 export function changedNames(before: Variables, after: Variables): string[] {

@@ -72,15 +72,20 @@ export class RestartsInTurn {
     // A deployment stops the next instance as soon as this one answers, so callers must know of it.
     let registering: Promise<void> | undefined;
     const register = () => registering ??= registration?.resume(signal);
-    const failure = await supervisor.start(variables, (ended) => check(variables, ended, register));
+    const unregister = () => registering?.then(() => registration?.end());
+    const failure = await supervisor.start(variables, async (ended) => {
+      const found = await check(variables, ended, register);
+      // Stopping what the program has left behind may take long, so the key goes meanwhile.
+      if (ended.aborted) void unregister();
+      return found;
+    });
     if (failure) {
       warn(
         this.#context,
         `the program of ${group.instance} has failed, so no other instance restarts: ${failure}; ` +
           `it starts again at the next change, or in ${RETRY_SECONDS} s`,
       );
-      await registering;
-      await registration?.end();
+      await unregister();
       return await this.#persist(() => group.reportFailure(failure, signal));
     }
     this.#good = reading;

@@ -43,16 +43,14 @@ Deno.test("values that no variable can hold are left out, and ambiguous names ar
   const odd = under("a/", { A: "a\0", B: Uint8Array.of(255), C: "x".repeat(200_000), "": "1" });
   const { variables, warnings } = keyVariables([odd], { allow: [] });
   assert.deepEqual([variables.size, warnings.length], [0, 4]);
-  const twice = under("a/", { A_B: "1", "a/b": "2" });
+  const twice = under("a/", { "a-b": "1", "a/b": "2" });
   assert.throws(() => keyVariables([twice], { allow: [] }), /both become the variable A_B/);
 });
 
-Deno.test("of two keys that become one variable, the newer counts", () => {
-  for (const [revisions, newer] of [[[5, 6], "2"], [[6, 5], "1"]] as const) {
-    const { prefix, items } = under("a/", { A_B: "1", "a/b": "2" });
-    const dated = items.map((item, at) => ({ ...item, revision: revisions[at] as number }));
-    const { variables, warnings } = keyVariables([{ prefix, items: dated }], { allow: [] });
-    assert.deepEqual([...variables], [["A_B", newer]]);
-    assert.match(warnings.join(), /is newer, and becomes A_B too/);
+Deno.test("a key that is spelled like its variable overrides a converted one", () => {
+  for (const values of [{ A_B: "1", "a/b": "2" }, { "A/B": "2", A_B: "1" }]) {
+    const { variables, warnings } = keyVariables([under("a/", values)], { allow: [] });
+    assert.deepEqual([...variables], [["A_B", "1"]]);
+    assert.match(warnings.join(), /is left out: a\/A_B overrides it/);
   }
 });
