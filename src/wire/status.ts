@@ -34,6 +34,12 @@ export type NodeStatus = {
   readonly clusterTimeMs?: number;
   /** The total by which `clusterTimeMs` was adjusted to match the machines' clocks. Absent: 0. */
   readonly timeCorrectionMs?: number;
+  /** How `clusterTimeMs` has jumped at a restart of all nodes, until the log records that. */
+  readonly unrecordedTimeJump?: {
+    readonly revision: number;
+    readonly fromMs: number;
+    readonly toMs: number;
+  };
   /** The clock of this node's machine. Older versions do not report it. */
   readonly wallTimeMs?: number;
   /** The last jump of the machine's clock since the node started, if there was one. */

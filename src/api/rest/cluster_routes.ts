@@ -39,6 +39,7 @@ const statusFields = () => ({
   isDiskUnproven: z.boolean().optional(),
   clusterTimeMs: ms.optional(),
   timeCorrectionMs: z.number().optional(),
+  unrecordedTimeJump: z.looseObject({ revision: count, fromMs: ms, toMs: ms }).optional(),
   wallTimeMs: ms.optional(),
   clockSet: z.looseObject({ byMs: ms, agoMs: ms }).optional(),
   drained: z.boolean().optional(),

@@ -28,7 +28,7 @@ type Context = NodeContext & { readonly cluster: ClusterView };
 
 export type ClockStatus = Pick<
   NodeStatus,
-  "clusterTimeMs" | "timeCorrectionMs" | "wallTimeMs" | "clockSet"
+  "clusterTimeMs" | "timeCorrectionMs" | "unrecordedTimeJump" | "wallTimeMs" | "clockSet"
 >;
 
 /** How often a follower asks the leader for the time. In between, clocks drift less than 1 ms. */
@@ -83,10 +83,11 @@ export class ClusterTime {
 
   get status(): ClockStatus {
     const { clock, state } = this.#context;
-    const { correctionMs } = state().timeSetting;
+    const [{ correctionMs }, { jump }] = [state().timeSetting, this];
     return {
       wallTimeMs: clock.wallTime(),
       ...this.#aheadMs !== null && { clusterTimeMs: this.nowMs() },
+      ...jump !== null && { unrecordedTimeJump: jump },
       ...correctionMs !== 0 && { timeCorrectionMs: correctionMs },
       ...this.#set !== null && {
         clockSet: { byMs: this.#set.byMs, agoMs: Math.round(this.#monotonicMs() - this.#set.at) },
@@ -210,6 +211,8 @@ export class ClusterTime {
     if (clusterTimeMs === undefined || !(isLeader || this.#aheadMs === null)) return;
     // Network delay is not added, so this node's time is behind the sender's, never ahead.
     this.#aheadMs = clusterTimeMs - timeCorrectionMs - monotonicMs;
+    // This node may lead before the jump is in the log, and must then record it.
+    this.#jump = status.unrecordedTimeJump ?? null;
   }
 
   #takeFromClocks(): void {

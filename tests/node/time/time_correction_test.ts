@@ -254,6 +254,34 @@ Deno.test("time: a start ahead keeps an item that seems to have expired only jus
   assert.equal(cluster.peek("n1", "a"), "1");
 });
 
+Deno.test("time: a start ahead is recorded also if full disks delay that until another leads", async () => {
+  const cluster = await SimCluster.started({ nodes: 3 });
+  await store(cluster, "a", { afterMs: HOUR_MS });
+  valueOf(await cluster.put("n1", "too large for the spare room of the log", "x".repeat(300_000)));
+  await cluster.converged();
+  for (const id of cluster.ids) cluster.kill(id);
+  const starting = cluster.ids.map((id) => cluster.launch(id));
+  setClocks(cluster, WRONG_MS);
+  for (const start of starting) valueOf(await cluster.wait(start));
+  for (const id of cluster.ids) cluster.disk(id).faults.capacityBytes = cluster.disk(id).usedBytes;
+  await cluster.clock.advance(8_000);
+  const first = await cluster.leader();
+  assert.deepEqual(cluster.node(first).state.timeSetting.jumps, []);
+  cluster.kill(first);
+  await cluster.clock.advance(3_000);
+  for (const id of cluster.ids) cluster.disk(id).faults.capacityBytes = Infinity;
+  await cluster.clock.advance(2_000);
+  valueOf(await cluster.start(first));
+  await cluster.ready();
+  await run(cluster, { checks: [], mutations: [] });
+  await cluster.clock.advance(3_000);
+  assert.equal(cluster.node("n1").state.timeSetting.jumps.length, 1);
+  setClocks(cluster, 0);
+  await cluster.clock.advance(30_000);
+  assert.equal(cluster.peek("n1", "a"), "1");
+  assert.ok(offMs(cluster) < 2_000);
+});
+
 Deno.test("time: it is not set by clocks that disagree", async () => {
   const cluster = await SimCluster.started({ nodes: 3 });
   cluster.host("n1").wallOffsetMs = HOUR_MS;
