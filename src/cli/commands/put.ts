@@ -97,8 +97,8 @@ export function putCommand(context: Context) {
     });
 }
 
-/** How many keys of a folder are compared with the key. */
-const NEIGHBOURS_MAX = 500;
+/** How many keys of a folder are compared with the key, and in how many folders around it. */
+const [NEIGHBOURS_MAX, FOLDERS_MAX] = [500, 3];
 
 function folderOf(key: Uint8Array): Uint8Array {
   return key.subarray(0, key.lastIndexOf("/".charCodeAt(0)) + 1);
@@ -110,14 +110,16 @@ async function firstKeysIn(client: KevaClient, prefix: Uint8Array) {
   return await Array.fromAsync(client.list({ prefix, limit: NEIGHBOURS_MAX })).catch(() => []);
 }
 
+/** The first key of a new folder belongs with the keys of the folders around it. */
 async function hasTypedNeighbour(client: KevaClient, key: Uint8Array): Promise<boolean> {
-  const folder = folderOf(key);
-  const items = await firstKeysIn(client, folder);
-  // The first key of a new folder belongs with the keys of the folder around it.
-  if (items.length === 0 && folder.length > 0) {
-    return await hasTypedNeighbour(client, folder.subarray(0, -1));
+  for (let [folder, left] = [folderOf(key), FOLDERS_MAX]; left > 0; left--) {
+    const items = await firstKeysIn(client, folder);
+    if (items.length > 0) {
+      return items.some(({ contentType }) => syntaxOf(contentType) !== undefined);
+    }
+    folder = folderOf(folder.subarray(0, -1));
   }
-  return items.some(({ contentType }) => syntaxOf(contentType) !== undefined);
+  return false;
 }
 
 /** People copy a name such as DB_POOL from the messages of `keva run`, where it stands for db/pool. */

@@ -17,7 +17,7 @@ export type ReadinessOptions = {
 
 /**
  * Resolves with what is wrong, if anything. After an abort, the result means nothing. `onAnswer` is
- * called when the line `ready` has succeeded, before the program has had time to settle.
+ * called when the `--ready` command has succeeded, before the program has had time to settle.
  */
 export type Readiness = (
   variables: Variables,
