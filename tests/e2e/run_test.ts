@@ -56,7 +56,7 @@ clusterTest("keva run --restart restarts once for a batch", { nodes: 1 }, async 
   const count = starts(process).length;
 
   // No ambiguous name, emptied prefix or outage ends the program.
-  await t.client.txn({ then: ["a/X_Y", "a/x/y"].map((key) => ({ op: "put", key, value: "" })) });
+  await t.client.txn({ then: ["a/x-y", "a/x/y"].map((key) => ({ op: "put", key, value: "" })) });
   await until("a warning", () => /keeps its variables: .* X_Y/.test(process.text));
   await t.client.delete("b/C");
   await until("another warning", () => /keeps its variables: all keys under b/.test(process.text));
