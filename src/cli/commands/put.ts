@@ -133,7 +133,7 @@ async function clashWarnings(client: KevaClient, key: Uint8Array): Promise<strin
     .map((one) =>
       `and ${
         printedKey(one.key)
-      } become one variable, so keva run ignores the second; delete one of them`
+      } become one variable, so keva run cannot use both; delete one of them`
     );
 }
 
