@@ -1,13 +1,13 @@
 /** `keva put`: stores a value. */
 
 import { Option } from "@commander-js/extra-typings";
-import { isJsonType, jsonFault, printedKey, syntaxOf, usageError, utf8 } from "../../base/mod.ts";
+import { isJsonType, jsonFault, printedKey, usageError, utf8 } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { type Stored, TEXT_TYPE } from "../formats/entry.ts";
 import { jsonOfStored, typedVariants, withKeptType } from "../formats/kept_type.ts";
-import { variableName } from "../formats/variable_name.ts";
+import { clashWarnings, hasTypedNeighbour } from "../formats/neighbours.ts";
 import { readWholeInput } from "../io/input.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
 import { warn } from "../io/messages.ts";
@@ -95,46 +95,6 @@ export function putCommand(context: Context) {
       const line = options.json ? JSON.stringify({ revision }) : `stored at revision ${revision}`;
       context.stdout.write(`${line}\n`);
     });
-}
-
-/** How many keys of a folder are compared with the key, and in how many folders around it. */
-const [NEIGHBOURS_MAX, FOLDERS_MAX] = [500, 3];
-
-function folderOf(key: Uint8Array): Uint8Array {
-  return key.subarray(0, key.lastIndexOf("/".charCodeAt(0)) + 1);
-}
-
-/** The first keys of a folder. A failure only costs a warning. */
-async function firstKeysIn(client: KevaClient, prefix: Uint8Array) {
-  if (prefix.length === 0) return [];
-  return await Array.fromAsync(client.list({ prefix, limit: NEIGHBOURS_MAX })).catch(() => []);
-}
-
-/** The first key of a new folder belongs with the keys of the folders around it. */
-async function hasTypedNeighbour(client: KevaClient, key: Uint8Array): Promise<boolean> {
-  for (let [folder, left] = [folderOf(key), FOLDERS_MAX]; left > 0; left--) {
-    const items = await firstKeysIn(client, folder);
-    if (items.length > 0) {
-      return items.some(({ contentType }) => syntaxOf(contentType) !== undefined);
-    }
-    folder = folderOf(folder.subarray(0, -1));
-  }
-  return false;
-}
-
-/** People copy a name such as DB_POOL from the messages of `keva run`, where it stands for db/pool. */
-async function clashWarnings(client: KevaClient, key: Uint8Array): Promise<string[]> {
-  const folder = folderOf(key);
-  const nameOf = (one: Uint8Array) => new TextDecoder().decode(one.subarray(folder.length));
-  const name = nameOf(key);
-  if (!/^[A-Z][A-Z\d_]*$/.test(name)) return [];
-  return (await firstKeysIn(client, folder))
-    .filter((one) => nameOf(one.key) !== name && variableName(nameOf(one.key)) === name)
-    .map((one) =>
-      `and ${
-        printedKey(one.key)
-      } become one variable, so keva run cannot use both; delete one of them`
-    );
 }
 
 async function withTypeOfKey(

@@ -83,7 +83,8 @@ export class ClusterTime {
 
   get status(): ClockStatus {
     const { clock, state } = this.#context;
-    const [{ correctionMs }, { jump }] = [state().timeSetting, this];
+    const { correctionMs } = state().timeSetting;
+    const { jump } = this;
     return {
       wallTimeMs: clock.wallTime(),
       ...this.#aheadMs !== null && { clusterTimeMs: this.nowMs() },

@@ -47,7 +47,7 @@ export class SignalWitness {
     return (this.#seenAtMs.get(name) ?? -Infinity) >= sinceMs;
   }
 
-  /** Like `sees`, but true only once for each report, if this process gets several signals at a time. */
+  /** Like `sees`, but each report counts once, so that one signal to a group is passed on only once. */
   async seesAnew(name: SignalName): Promise<boolean> {
     return await this.sees(name) && this.#seenAtMs.delete(name);
   }
