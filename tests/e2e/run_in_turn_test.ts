@@ -129,7 +129,7 @@ clusterTest(
     const flags = "--one-at-a-time a/turns --settle 3600 --ready true --register s/x=x".split(" ");
     const process = t.keva(["run", "a/", "--grace", "3600", ...flags, "--", "sh", "-c", script]);
     await process.line(/start new/);
-    await until("the key", () => t.client.get("s/x"));
+    await until("the key", async () => await t.client.get("s/x") !== null);
     Deno.writeTextFileSync(`${cluster.directory}/fail`, "");
     await until("no key", async () => await t.client.get("s/x") === null);
     Deno.writeTextFileSync(`${cluster.directory}/over`, "");
