@@ -21,6 +21,7 @@ import type { Context } from "../context.ts";
 import { describeError } from "../error.ts";
 import { TEXT_TYPE } from "../formats/entry.ts";
 import { jsonOfStored, withKeptType } from "../formats/kept_type.ts";
+import { clashWarnings } from "../formats/neighbours.ts";
 import { onSignals } from "../io/interruption.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
 import { warn } from "../io/messages.ts";
@@ -104,6 +105,7 @@ export function editCommand(context: Context) {
           contentType: next.contentType,
         });
         draft.remove();
+        warnings.push(...await clashWarnings(client, key));
         for (const text of warnings) warn(context, `${printedKey(key)} ${text}`);
         context.stdout.write(`stored at revision ${revision}\n`);
       } catch (error) {

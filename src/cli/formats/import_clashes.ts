@@ -1,4 +1,4 @@
-/** Finds stored keys beside which the new keys of an import would not reach a program. */
+/** Finds stored keys beside which the keys that an import writes would not reach a program. */
 
 import { printedKey } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
@@ -17,14 +17,13 @@ export async function clashesOf(
   prefix: Uint8Array,
 ): Promise<string[]> {
   const nameOf = (key: Uint8Array) => new TextDecoder().decode(key.subarray(prefix.length));
-  const added = changes.filter(({ exists }) => !exists).slice(0, KEYS_MAX).map(({ key }) =>
-    [nameOf(key), key] as const
-  );
-  if (added.length === 0) return [];
-  const names = new Map(added);
-  const variables = new Map(added.map(([name, key]) => [variableName(name), key]));
+  const written = changes.slice(0, KEYS_MAX).map(({ key }) => [nameOf(key), key] as const);
+  if (written.length === 0) return [];
+  const added = new Set(changes.filter(({ exists }) => !exists).map(({ key }) => key));
+  const names = new Map(written);
+  const variables = new Map(written.map(([name, key]) => [variableName(name), key]));
   const folders = new Map(
-    added.flatMap(([name, key]) => foldersOf(name).map((folder) => [folder, key])),
+    written.flatMap(([name, key]) => foldersOf(name).map((folder) => [folder, key])),
   );
   const stored = await Array.fromAsync(client.list({ prefix, limit: KEYS_MAX })).catch((error) => {
     if (error instanceof KevaError && error.status === 403) return [];
@@ -47,7 +46,7 @@ export async function clashesOf(
     const harm = nested
       ? "cannot be nested in exports and live objects"
       : "become one variable, so keva run cannot use both";
-    return `${printedKey(key)} and the new ${
+    return `${printedKey(key)} and the ${added.has(other) ? "new" : "changed"} ${
       printedKey(other)
     } ${harm}; delete the first, or use --prune`;
   });

@@ -73,16 +73,23 @@ export function keyVariables(
   for (const { prefix, items } of prefixes) {
     const keys = new Map<string, Uint8Array>();
     const spelled = (key: Uint8Array) => new TextDecoder().decode(key.subarray(prefix.length));
-    const spellings = new Set(items.map(({ key }) => spelled(key)));
-    for (const { key, value } of items) {
+    const nameOf = (key: Uint8Array) => {
       const given = variableName(spelled(key), separator);
-      const name = uppercase ? given.toUpperCase() : given;
+      return uppercase ? given.toUpperCase() : given;
+    };
+    const isExact = (key: Uint8Array) => spelled(key) === nameOf(key);
+    const { exact = [], converted = [] } = Object.groupBy(
+      items,
+      ({ key }) => isExact(key) ? "exact" : "converted",
+    );
+    for (const { key, value } of [...exact, ...converted]) {
+      const name = nameOf(key);
       const [text, other] = [fromUtf8(value), keys.get(name)];
       const leaveOut = (reason: string) =>
         warnings.push(`${printedKey(key)} is left out: ${reason}`);
       if (name === "") leaveOut("it is the prefix itself, and has no name");
-      else if (spelled(key) !== name && spellings.has(name)) {
-        leaveOut(`${printedKey(prefix)}${name} overrides it; delete one of them`);
+      else if (other !== undefined && isExact(other)) {
+        leaveOut(`${printedKey(other)} overrides it; delete one of them`);
       } else if (UNSAFE.test(name) && !allow.includes(name)) {
         leaveOut(`${name} can change what the program runs or trusts; --allow ${name} sets it`);
       } else if (!text.ok || text.value.includes("\0")) leaveOut("its value is not text");

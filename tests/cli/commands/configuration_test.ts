@@ -450,3 +450,14 @@ test("digits warn when they become a number in place of null or a string", async
   await t.keva("put p/debug flase");
   assert.match((await t.keva("put p/debug 0")).stderr, /was a string, and is now the number 0/);
 });
+
+test("put, edit and import warn when they change a key that another overrides", async (t) => {
+  const load = (stdin: string) => t.keva("import --prefix p/q --format yaml", { stdin });
+  await load("db: {host: a, h: a}");
+  await t.keva("put p/q/DB_HOST b");
+  const warning = /db.host is ignored by keva run, because p.q.DB_HOST overrides it/;
+  assert.match((await t.keva("put p/q/db/host c")).stderr, warning);
+  assert.match((await t.keva("edit p/q/db/host", editor(() => "d"))).stderr, warning);
+  assert.match((await load("db: {host: e}")).stderr, /DB_HOST and the changed p.q.db.host become/);
+  assert.equal((await t.keva("put p/q/db/h c")).stderr, "");
+});

@@ -54,3 +54,10 @@ Deno.test("a key that is spelled like its variable overrides a converted one", (
     assert.match(warnings.join(), /is left out: a\/A_B overrides it/);
   }
 });
+
+Deno.test("a key that is left out overrides nothing", () => {
+  for (const A_B of [Uint8Array.of(255), "x".repeat(200_000)]) {
+    const { variables } = keyVariables([under("a/", { A_B, "a/b": "2" })], { allow: [] });
+    assert.deepEqual([...variables], [["A_B", "2"]]);
+  }
+});
