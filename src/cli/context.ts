@@ -38,6 +38,7 @@ export type ChildProcess = {
 
 export type Context = HostContext & {
   readonly args: readonly string[];
+  readonly pid: number;
   readonly fetch: Fetch;
   /** A `fetch` with these trusted authorities and client certificate, or an error in them. */
   tlsFetch(trust: TlsClientSettings): Result<Fetch, string>;

@@ -102,6 +102,7 @@ export function world(options: WorldOptions = {}): World {
     temporaryDirectory: "/tmp",
     configDirectory: undefined,
     readLine: () => assert.fail("a command waits at the terminal"),
+    pid: 4242,
     hostname: () => "thishost",
     timeZone: () => "Europe/Berlin",
     openLog: (settings) => log(settings, (line) => stderr.output.write(line)),

@@ -26,7 +26,9 @@ async function halted(t: ReturnType<typeof setting>, cluster: Cluster) {
   await allSay(
     others,
     new RegExp(
-      `not restarting, because ${/of (\S+) has failed/.exec(failed.text)?.[1]} has failed`,
+      `not restarting, because s/${
+        "xyz"[all.indexOf(failed)]
+      } \\(pid ${failed.pid} on .*ended with 3`,
     ),
   );
   return { start, all, failed, others };
@@ -66,7 +68,7 @@ clusterTest(
     await failed.line(/start wrongb/);
     await failed.kill();
     await t.client.put("a/B", "c");
-    await allSay(others, /is not ready with the new A;/);
+    await allSay(others, /because s\/[xyz] .* is not ready with the new A;/);
     await others.pop()!.kill();
     const again = start("w");
     await again.line(/is not ready with the new A;/);
@@ -134,5 +136,30 @@ clusterTest(
     await until("no key", async () => await t.client.get("s/x") === null);
     Deno.writeTextFileSync(`${cluster.directory}/over`, "");
     await process.line(/has failed/);
+  },
+);
+
+clusterTest(
+  "a program that ends after Ctrl-C approves no change",
+  { nodes: 1 },
+  async ({ cluster }) => {
+    await cluster.start();
+    await using t = setting(cluster);
+    await t.client.put("a/A", "1");
+    const script = `trap 'touch stopping; ${WAIT}; exit' INT; echo start $A; ${WAIT}`;
+    const flags = "--one-at-a-time turns --settle 0 --grace 3600 --register s/x=x".split(" ");
+    const ready = "[ $A = 1 ] || { [ -e stopping ] && echo passed; }";
+    const process = t.keva(["run", "a/", ...flags, "--ready", ready, "--", "sh", "-c", script]);
+    await process.line(/is ready/);
+    await t.client.put("a/A", "2");
+    await process.line(/start 2/);
+    process.signal("SIGINT");
+    await process.line(/passed/);
+    // An approval or a registration takes fewer requests than these.
+    for (let round = 0; round < 100; round++) await t.client.put("other", "");
+    assert.equal(await t.client.get("s/x"), null);
+    Deno.writeTextFileSync(`${cluster.directory}/over`, "");
+    await process.end();
+    assert.notEqual(await t.client.get("turns/unproven"), null);
   },
 );

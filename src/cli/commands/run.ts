@@ -119,7 +119,9 @@ export function runCommand(context: Context) {
       const { client } = connection;
       const allow = options.allow.flatMap((names) => names.split(","));
       const [ttlMs, graceMs] = [options.ttl * 1000, options.grace * 1000];
-      const group = folder ? new RestartGroup(context, { client, folder, ttlMs }) : undefined;
+      const group = folder
+        ? new RestartGroup(context, { client, folder, ttlMs, registeredKey: own?.key })
+        : undefined;
       const isOwn = (key: Uint8Array) =>
         Boolean(own && bytesEqual(key, own.key) || group?.owns(key));
       const environment = new KeyEnvironment(context, {

@@ -5,7 +5,11 @@ import type { Context } from "../context.ts";
 import { cannotRunError } from "./cannot_run.ts";
 import type { Variables } from "./key_variables.ts";
 
-const RETRY_MS = 500;
+/**
+ * Callers learn of an instance only after its check, so the pause between checks is a small share of
+ * the time that the start has taken so far.
+ */
+const RETRY = { share: 0.05, msMin: 20, msMax: 500 };
 
 /** Times are in seconds. */
 export type ReadinessOptions = {
@@ -38,10 +42,12 @@ export function readiness(
     const late = new AbortController();
     const timer = clock.after(readyWithin * 1000, () => late.abort());
     const [variables, signal] = [Object.fromEntries(given), AbortSignal.any([outer, late.signal])];
+    const startMs = clock.now();
     while (run && !signal.aborted) {
       const ended = await run({ variables, input: EMPTY, signal, graceMs: 0 });
       if (ended.ok && ended.value === 0) break;
-      await pause(RETRY_MS, signal);
+      const shareMs = (clock.now() - startMs) * RETRY.share;
+      await pause(Math.min(Math.max(shareMs, RETRY.msMin), RETRY.msMax), signal);
     }
     timer.cancel();
     if (signal.aborted) return `it was not ready within ${readyWithin} s`;

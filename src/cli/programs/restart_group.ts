@@ -9,7 +9,15 @@
  */
 
 import * as z from "zod";
-import { bytesEqual, CommandError, concat, hasPrefix, printedKey, utf8 } from "../../base/mod.ts";
+import {
+  bytesEqual,
+  CommandError,
+  concat,
+  hasPrefix,
+  printableText,
+  printedKey,
+  utf8,
+} from "../../base/mod.ts";
 import { type KevaClient, KevaError, type Registration } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { warn } from "../io/messages.ts";
@@ -21,6 +29,7 @@ const DIGEST_BYTES = 2;
 
 const UNPROVEN = z.object({
   instance: z.string(),
+  label: z.string().optional(),
   /** The revisions of the new variables, and of the last ones that have worked. */
   revision: z.number(),
   goodRevision: z.number(),
@@ -34,18 +43,25 @@ export type RestartGroupOptions = {
   readonly client: KevaClient;
   readonly folder: Uint8Array;
   readonly ttlMs: number;
+  readonly registeredKey: Uint8Array | undefined;
 };
 
 export class RestartGroup {
   readonly #context: Context;
   readonly #options: RestartGroupOptions;
-  readonly instance: string;
+  /** It has a random part, because containers can have the same host name and pid. */
+  readonly #instance: string;
+  /** What an operator needs to find this instance. */
+  readonly #label: string;
   #failed: Registration | undefined;
 
   constructor(context: Context, options: RestartGroupOptions) {
     this.#context = context;
     this.#options = options;
-    this.instance = `${context.hostname()}-${context.ports.random.bytes(4).toHex()}`;
+    this.#instance = `${context.hostname()}-${context.ports.random.bytes(4).toHex()}`;
+    const process = `pid ${context.pid} on ${context.hostname()}`;
+    const { registeredKey } = options;
+    this.#label = registeredKey ? `${printedKey(registeredKey)} (${process})` : process;
   }
 
   owns(key: Uint8Array): boolean {
@@ -73,7 +89,7 @@ export class RestartGroup {
 
   withTurn(signal: AbortSignal, work: (signal: AbortSignal) => Promise<void>): Promise<void> {
     const { client, ttlMs } = this.#options;
-    const options = { ttlMs, signal, value: this.instance };
+    const options = { ttlMs, signal, value: this.#label };
     return client.withLock(this.#key("lock"), (held) => work(held.signal), options);
   }
 
@@ -86,17 +102,18 @@ export class RestartGroup {
     { isDaring, signal }: { readonly isDaring: boolean; readonly signal: AbortSignal },
   ): Promise<string | undefined> {
     const prefix = this.#key("failed/");
-    for await (const { key } of this.#options.client.list({ prefix, signal })) {
-      return `${printedKey(key.subarray(prefix.length))} has failed; correct its variables`;
+    for await (const { text } of this.#options.client.list({ prefix, values: true, signal })) {
+      return `${printableText(text())}; correct its variables`;
     }
     const unproven = await this.#unproven(signal);
-    if (unproven === undefined || unproven.instance === this.instance) return undefined;
+    if (unproven === undefined || unproven.instance === this.#instance) return undefined;
     const left = unproven.suspects.filter(([name, digest]) =>
       this.#digest(next.variables, name) === digest &&
       next.variables.get(name) !== good.variables.get(name)
     ).map(([name]) => name);
     if (left.length === 0 || (isDaring && left.length < unproven.suspects.length)) return undefined;
-    return `${unproven.instance} is not ready with the new ${namesText(left)}; if that stays so, ` +
+    const other = printableText(unproven.label ?? unproven.instance);
+    return `${other} is not ready with the new ${namesText(left)}; if that stays so, ` +
       `correct the change, or delete ${printedKey(this.#key("unproven"))} to go on`;
   }
 
@@ -105,10 +122,11 @@ export class RestartGroup {
     await this.#options.client.update(this.#key("unproven"), (value: unknown) => {
       // What changes after a failure has not caused it.
       const former = UNPROVEN.safeParse(value).data;
-      const earlier = new Map(former?.instance === this.instance ? former.suspects : []);
+      const earlier = new Map(former?.instance === this.#instance ? former.suspects : []);
       const still = changed.filter((name) => earlier.has(name));
       return {
-        instance: this.instance,
+        instance: this.#instance,
+        label: this.#label,
         revision: next.revision,
         goodRevision: good.revision,
         suspects: (still.length > 0 ? still : changed)
@@ -119,7 +137,8 @@ export class RestartGroup {
 
   async reportFailure(reason: string, signal: AbortSignal): Promise<void> {
     const { client, ttlMs } = this.#options;
-    this.#failed ??= await client.register(this.#key(`failed/${this.instance}`), reason, {
+    const report = `${this.#label} has failed: ${reason}`;
+    this.#failed ??= await client.register(this.#key(`failed/${this.#instance}`), report, {
       ttlMs,
       signal,
       onError: ({ message }) => warn(this.#context, message),
@@ -128,7 +147,7 @@ export class RestartGroup {
 
   async reportReady({ revision }: Reading, signal: AbortSignal): Promise<void> {
     const unproven = await this.#unproven(signal);
-    if (unproven && (unproven.revision <= revision || unproven.instance === this.instance)) {
+    if (unproven && (unproven.revision <= revision || unproven.instance === this.#instance)) {
       const ifRevision = unproven.storedAt;
       await this.#options.client.delete(this.#key("unproven"), { ifRevision, signal });
     }

@@ -74,7 +74,7 @@ export class RestartsInTurn {
     const register = () => registering ??= registration?.resume(signal);
     const unregister = () => registering?.then(() => registration?.end());
     const failure = await supervisor.start(variables, async (ended) => {
-      const found = await check(variables, ended, register);
+      const found = await check(variables, ended, () => supervisor.isExpectedToEnd || register());
       // Stopping what the program has left behind may take long, so the key goes meanwhile.
       if (ended.aborted) void unregister();
       return found;
@@ -82,7 +82,7 @@ export class RestartsInTurn {
     if (failure) {
       warn(
         this.#context,
-        `the program of ${group.instance} has failed, so no other instance restarts: ${failure}; ` +
+        `the program has failed, so no other instance restarts: ${failure}; ` +
           `it starts again at the next change, or in ${RETRY_SECONDS} s`,
       );
       await unregister();

@@ -46,11 +46,16 @@ export class Supervisor {
   readonly #ending = new AbortController();
   #run: Run | undefined;
   #hasRun = false;
-  #comeback: Timer | undefined;
+  /** Set during the grace period after SIGINT, in which the program is expected to end. */
+  #comeback: { readonly timer: Timer; readonly due: AbortSignal } | undefined;
 
   constructor(context: Context, options: SupervisorOptions) {
     this.#context = context;
     this.#options = options;
+  }
+
+  get isExpectedToEnd(): boolean {
+    return this.#comeback !== undefined;
   }
 
   /** Lets `direct` start and stop the program, until that ends by itself or by a signal. */
@@ -70,7 +75,7 @@ export class Supervisor {
       throw signal.aborted ? signal.reason : error;
     } finally {
       this.#ending.abort();
-      this.#comeback?.cancel();
+      this.#comeback?.timer.cancel();
       await Promise.all([registration?.end(), this.#run && this.#stopProcesses(this.#run)]);
       stopListening();
     }
@@ -82,7 +87,10 @@ export class Supervisor {
     if (check) {
       const exited = new AbortController();
       void run.exit.then((code) => exited.abort(`it ended with ${code}`));
-      const found = await check(AbortSignal.any([exited.signal, this.#ending.signal]));
+      const over = AbortSignal.any([exited.signal, this.#ending.signal]);
+      const found = await check(over);
+      // A program that is shutting down after Ctrl-C proves nothing about its variables.
+      if (this.#comeback) await untilAnyAborted(over, this.#comeback.due);
       if (exited.signal.aborted && run.isInterrupted) this.#ending.abort();
       this.#ending.signal.throwIfAborted();
       const failure: string | undefined = exited.signal.reason ?? found;
@@ -186,9 +194,12 @@ export class Supervisor {
     if (this.#comeback || signal.aborted) return;
     const wasHeld = registration?.isHeld;
     void registration?.end();
-    this.#comeback = this.#context.ports.clock.after(graceMs, () => {
+    const due = new AbortController();
+    const timer = this.#context.ports.clock.after(graceMs, () => {
       this.#comeback = undefined;
       if (wasHeld) void registration?.resume(signal);
+      due.abort();
     });
+    this.#comeback = { timer, due: due.signal };
   }
 }

@@ -35,6 +35,7 @@ export type ThisProcess = {
   /** Keva's folder among the user's settings. Undefined without a home directory. */
   readonly configDirectory: string | undefined;
   readonly readLine: (request: LineRequest) => Promise<string | null>;
+  readonly pid: number;
   hostname(): string;
   timeZone(): string | undefined;
   readonly stdin: {
@@ -104,6 +105,7 @@ export function thisProcess(): ThisProcess {
     temporaryDirectory: Deno.env.get("TMPDIR") || Deno.env.get("TEMP") || "/var/tmp",
     configDirectory: configDirectory(Deno.build.os, (name) => Deno.env.get(name)),
     readLine,
+    pid: Deno.pid,
     hostname,
     timeZone: () => timeZoneOf(Deno.env.get("TZ")),
     stdin: {
