@@ -182,7 +182,7 @@ async function importChanges(
   const { stdout } = context;
   const { changes, unchanged, leased } = await compare(client, source, { prefix, prune, dryRun });
   if (leased > 0) printNotice(context, `not pruned, because of a lease: ${itemCountText(leased)}`);
-  if (!prune && options.prefix !== undefined) {
+  if (options.prefix !== undefined) {
     for (const text of await clashesOf(client, changes, prefix)) {
       warn(context, text);
     }

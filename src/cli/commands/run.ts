@@ -43,7 +43,7 @@ it works again. The token must be allowed to read, watch and write under NAME/.
 Examples:
   keva run shop/ -- ./server
   keva run defaults/ shop/ --restart -- ./server
-  keva run shop/ --one-at-a-time restarts/shop --ready 'curl -sf localhost:$PORT' -- ./server
+  keva run shop/ --one-at-a-time restarts/shop --ready 'curl -sfm 5 localhost:$PORT' -- ./server
   keva run --register services/shop/host1=10.0.0.5:8080 -- ./server`;
 
 export function runCommand(context: Context) {

@@ -1,9 +1,9 @@
-/** Finds stored keys beside which the keys that an import writes would not reach a program. */
+/** Finds keys beside which those of an import would not reach a program. */
 
 import { printedKey } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import type { Change } from "./import_changes.ts";
-import { variableName } from "./variable_name.ts";
+import { variableClashes } from "./variable_clashes.ts";
 import type { Stored } from "./entry.ts";
 import { jsonOfStored } from "./kept_type.ts";
 
@@ -17,39 +17,43 @@ export async function clashesOf(
   prefix: Uint8Array,
 ): Promise<string[]> {
   const nameOf = (key: Uint8Array) => new TextDecoder().decode(key.subarray(prefix.length));
-  const written = changes.slice(0, KEYS_MAX).map(({ key }) => [nameOf(key), key] as const);
+  const written = changes.filter(({ item }) => item !== undefined).slice(0, KEYS_MAX);
   if (written.length === 0) return [];
-  const added = new Set(changes.filter(({ exists }) => !exists).map(({ key }) => key));
-  const names = new Map(written);
-  const variables = new Map(written.map(([name, key]) => [variableName(name), key]));
-  const folders = new Map(
-    written.flatMap(([name, key]) => foldersOf(name).map((folder) => [folder, key])),
+  const added = written.filter(({ exists }) => !exists).map(({ key }) =>
+    [nameOf(key), key] as const
   );
-  const stored = await Array.fromAsync(client.list({ prefix, limit: KEYS_MAX })).catch((error) => {
+  const names = new Map(added);
+  const folders = new Map(
+    added.flatMap(([name, key]) => foldersOf(name).map((folder) => [folder, key])),
+  );
+  const listed = await Array.fromAsync(client.list({ prefix, limit: KEYS_MAX })).catch((error) => {
     if (error instanceof KevaError && error.status === 403) return [];
     throw error;
   });
+  const pruned = new Set(changes.filter(({ item }) => !item).map(({ key }) => nameOf(key)));
+  const stored = listed.map(({ key }) => key).filter((key) => !pruned.has(nameOf(key)));
+  const variables = variableClashes(prefix, { written: written.map(({ key }) => key), stored })
+    .map(({ key, other, text }) => {
+      const state = names.has(nameOf(key)) ? "new" : "changed";
+      return `${printedKey(other)} and the ${state} ${printedKey(key)} ${text}`;
+    });
   const placeholders = new Set(
     changes.filter(({ item }) => isEmptyMapping(item ?? null)).map(({ key }) => nameOf(key)),
   );
-  for (const { key } of stored.filter(({ key }) => folders.has(nameOf(key)))) {
+  for (const key of stored.filter((key) => folders.has(nameOf(key)))) {
     if (isEmptyMapping(await client.get(key))) placeholders.add(nameOf(key));
   }
-  return stored.flatMap(({ key }) => {
+  const nestings = stored.flatMap((key) => {
     const name = nameOf(key);
-    const nested = folders.get(name) ??
+    const other = folders.get(name) ??
       foldersOf(name).filter((folder) => !placeholders.has(folder)).map((folder) =>
         names.get(folder)
       ).find(Boolean);
-    const other = nested ?? variables.get(variableName(name));
     if (other === undefined || names.has(name) || placeholders.has(name)) return [];
-    const harm = nested
-      ? "cannot be nested in exports and live objects"
-      : "become one variable, so keva run cannot use both";
-    return `${printedKey(key)} and the ${added.has(other) ? "new" : "changed"} ${
-      printedKey(other)
-    } ${harm}; delete the first, or use --prune`;
+    return `${printedKey(key)} and the new ${printedKey(other)} ` +
+      "cannot be nested in exports and live objects; delete one of them";
   });
+  return [...variables, ...nestings];
 }
 
 function isEmptyMapping(item: Stored | null): boolean {

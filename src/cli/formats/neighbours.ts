@@ -1,8 +1,8 @@
 /** Looks at the keys beside one that is written, to warn of what a program would get wrong. */
 
-import { bytesEqual, concat, printedKey, syntaxOf, utf8 } from "../../base/mod.ts";
+import { printedKey, syntaxOf } from "../../base/mod.ts";
 import type { KevaClient } from "../../client/mod.ts";
-import { variableName } from "./variable_name.ts";
+import { variableClashes } from "./variable_clashes.ts";
 
 /** How many keys of a folder are looked at. */
 const NEIGHBOURS_MAX = 500;
@@ -22,10 +22,10 @@ function* foldersAbove(key: Uint8Array): Iterable<Uint8Array> {
   }
 }
 
-/** The first keys under a prefix. A failure only costs a warning. */
-async function firstKeysIn(client: KevaClient, prefix: Uint8Array, limit = NEIGHBOURS_MAX) {
-  if (prefix.length === 0) return [];
-  return await Array.fromAsync(client.list({ prefix, limit, timeoutMs: TIMEOUT_MS })).catch(
+/** The first keys of a folder. A failure only costs a warning. */
+async function firstKeysIn(client: KevaClient, prefix: Uint8Array) {
+  const options = { prefix, limit: NEIGHBOURS_MAX, timeoutMs: TIMEOUT_MS };
+  return await Array.fromAsync(client.list(options)).catch(
     () => [],
   );
 }
@@ -41,37 +41,13 @@ export async function hasTypedNeighbour(client: KevaClient, key: Uint8Array): Pr
   return false;
 }
 
-/** People copy a name such as DB_POOL from the messages of `keva run`, where it stands for db/pool. */
+/** Any folder above the key may be the prefix of a program, unless it has too many keys for that. */
 export async function clashWarnings(client: KevaClient, key: Uint8Array): Promise<string[]> {
-  const [hidden, hiding] = await Promise.all([overriddenBy(client, key), overriding(client, key)]);
-  return [
-    ...hidden.map((one) =>
-      `and ${printedKey(one)} become one variable, so keva run cannot use both`
-    ),
-    ...hiding.map((one) => `is ignored by keva run, because ${printedKey(one)} overrides it`),
-  ].map((text) => `${text}; delete one of them`);
-}
-
-function nameIn(folder: Uint8Array, key: Uint8Array): string {
-  return new TextDecoder().decode(key.subarray(folder.length));
-}
-
-async function overriddenBy(client: KevaClient, key: Uint8Array): Promise<Uint8Array[]> {
-  const folder = folderOf(key);
-  const name = nameIn(folder, key);
-  if (!/^[A-Z][A-Z\d_]*$/.test(name)) return [];
-  return (await firstKeysIn(client, folder)).map((one) => one.key)
-    .filter((one) => !bytesEqual(one, key) && variableName(nameIn(folder, one)) === name);
-}
-
-/** Any folder above the key may be the prefix of a program. */
-async function overriding(client: KevaClient, key: Uint8Array): Promise<Uint8Array[]> {
-  const found = [];
   for (const folder of foldersAbove(key)) {
-    const exact = concat([folder, utf8(variableName(nameIn(folder, key)))]);
-    if (bytesEqual(exact, key)) continue;
-    const [first] = await firstKeysIn(client, exact, 1);
-    if (first && bytesEqual(first.key, exact)) found.push(exact);
+    const stored = (await firstKeysIn(client, folder)).map((item) => item.key);
+    const [clash] = variableClashes(folder, { written: [key], stored });
+    if (clash) return [`and ${printedKey(clash.other)} ${clash.text}`];
+    if (stored.length === 0 || stored.length === NEIGHBOURS_MAX) break;
   }
-  return found;
+  return [];
 }

@@ -455,9 +455,19 @@ test("put, edit and import warn when they change a key that another overrides", 
   const load = (stdin: string) => t.keva("import --prefix p/q --format yaml", { stdin });
   await load("db: {host: a, h: a}");
   await t.keva("put p/q/DB_HOST b");
-  const warning = /db.host is ignored by keva run, because p.q.DB_HOST overrides it/;
+  const warning = /"keva run p.q." uses only p.q.DB_HOST/;
   assert.match((await t.keva("put p/q/db/host c")).stderr, warning);
   assert.match((await t.keva("edit p/q/db/host", editor(() => "d"))).stderr, warning);
   assert.match((await load("db: {host: e}")).stderr, /DB_HOST and the changed p.q.db.host become/);
   assert.equal((await t.keva("put p/q/db/h c")).stderr, "");
+});
+
+test("names that would keep a program from starting warn, and other scripts do not", async (t) => {
+  const load = (stdin: string) => t.keva("import --prefix p --format yaml --prune", { stdin });
+  assert.match((await load("db: {a-b: x, a_b: x}")).stderr, /"keva run p." cannot start/);
+  assert.doesNotMatch((await load("db: {a-b: z}\n首页: x")).stderr, /warning/);
+  for (const name of ["db/a_b", "db.a.b"]) {
+    assert.match((await t.keva(`put p/${name} x`)).stderr, /and p.db.a-b .* cannot start/);
+  }
+  assert.equal((await t.keva("put p/关于 x")).stderr, "");
 });
