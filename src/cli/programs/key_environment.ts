@@ -1,10 +1,19 @@
 /** The variables that the keys under some prefixes give, now and after changes. */
 
-import { bytesText, CommandError, EMPTY, isLockKey, limits, printedKey } from "../../base/mod.ts";
+import {
+  bytesText,
+  CommandError,
+  EMPTY,
+  isLockKey,
+  limits,
+  printedKey,
+  sleep,
+  unlessAborted,
+} from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { warn } from "../io/messages.ts";
-import { batchesOf } from "./batches.ts";
+import { batchesOf, QUIET_MS } from "./batches.ts";
 import {
   changedNames,
   keyVariables,
@@ -13,6 +22,9 @@ import {
   type Variables,
 } from "./key_variables.ts";
 import { persist } from "./persistence.ts";
+
+/** The program is down during a refresh, so an outage must not hold it up. */
+const REFRESH_MS_MAX = 2_000;
 
 export type Reading = {
   readonly variables: Variables;
@@ -49,6 +61,29 @@ export class KeyEnvironment {
     const reading = await this.readAt(this.#revision, signal);
     this.#latest = reading.variables;
     return reading;
+  }
+
+  /**
+   * The newest variables, or `known` if the cluster is slow or a batch of changes is still open.
+   * `changedFrom` then finds those changes, and reports failures.
+   */
+  async refreshed(known: Reading, outer: AbortSignal): Promise<Reading> {
+    const [{ clock }, late] = [this.#context.ports, new AbortController()];
+    const timer = clock.after(REFRESH_MS_MAX, () => late.abort());
+    const signal = AbortSignal.any([outer, late.signal]);
+    try {
+      for (let last = known;;) {
+        const next = await this.read(signal);
+        if (changedNames(last.variables, next.variables).length === 0) return next;
+        last = next;
+        await unlessAborted(sleep(clock, QUIET_MS), signal);
+      }
+    } catch {
+      [this.#revision, this.#latest] = [known.revision, known.variables];
+      return known;
+    } finally {
+      timer.cancel();
+    }
   }
 
   /** Reads all prefixes at one revision, so that no program gets half of a transaction. */

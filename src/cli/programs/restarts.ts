@@ -33,7 +33,8 @@ export async function restartAtOnce(
     const next = await environment.changedFrom(good, signal);
     printRestart(context, { good, next });
     await supervisor.stop();
-    good = next;
+    // A wrong value may have been corrected while the program shut down.
+    good = await environment.refreshed(next, signal);
   }
 }
 

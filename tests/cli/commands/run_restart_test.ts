@@ -1,0 +1,52 @@
+/** Which values `keva run --restart` uses if keys change while the program shuts down. */
+
+import assert from "node:assert/strict";
+import { utf8 } from "../../../src/base/mod.ts";
+import { KeyEnvironment } from "../../../src/cli/programs/key_environment.ts";
+import type { Variables } from "../../../src/cli/programs/key_variables.ts";
+import { restartAtOnce } from "../../../src/cli/programs/restarts.ts";
+import type { Supervisor } from "../../../src/cli/programs/supervisor.ts";
+import type { KevaClient } from "../../../src/client/mod.ts";
+import { VirtualClock } from "../../support/virtual_clock.ts";
+import { world } from "../fake_context.ts";
+
+/** The value of the second start. `later` gives the stored value by the time since the stop. */
+async function restartedWith(later: (ms: number) => string): Promise<string | undefined> {
+  const [given, clock, { signal }] = [world().context, new VirtualClock(), new AbortController()];
+  const context = { ...given, ports: { ...given.ports, clock } };
+  let stored: typeof later = () => "old";
+  const client = {
+    revision: () => 1,
+    list: () => [{ key: utf8("a/A"), value: utf8(stored(clock.now())) }],
+  } as unknown as KevaClient;
+  const prefixes = [utf8("a/")];
+  const environment = new KeyEnvironment(context, {
+    client,
+    prefixes,
+    allow: [],
+    isOwn: () => false,
+  });
+  const first = await environment.read(signal);
+  stored = () => "wrong";
+  await environment.read(signal);
+  const starts: Variables[] = [];
+  const supervisor = {
+    start: (variables: Variables) => assert.equal(starts.push(variables), 1, "restarted"),
+    stop: () => stored = later,
+  } as unknown as Supervisor;
+  await Promise.all([
+    assert.rejects(restartAtOnce(context, { supervisor, environment, first, signal }), /restarted/),
+    clock.advance(5_000),
+  ]);
+  return starts[1]?.get("A");
+}
+
+Deno.test("a restart uses a correction, but not half of a batch", async () => {
+  assert.equal(await restartedWith(() => "right"), "right");
+  assert.equal(await restartedWith((ms) => ms < 300 ? "half" : "whole"), "whole");
+});
+
+Deno.test("neither endless changes nor an outage keep the program down", async () => {
+  assert.equal(await restartedWith(String), "wrong");
+  assert.equal(await restartedWith(() => assert.fail("no node answers")), "wrong");
+});
