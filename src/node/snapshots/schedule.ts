@@ -24,9 +24,9 @@ const CHANGES_MIN = 100_000;
 const CHECKPOINT_COST = 6;
 /**
  * The limit on the average write rate of checkpoints that are taken only to speed up a restart.
- * Writing at this rate takes about 4 % of one core.
+ * Writing at this rate takes about 1 % of one core. Increments keep restarts quick in between.
  */
-const AFFORDABLE_BYTES_PER_MS = 2_560;
+const AFFORDABLE_BYTES_PER_MS = 640;
 /**
  * A log that changes few items is quick to replay, and needs no checkpoint. The threshold is
  * `changes` or `shareOfSetting * snapshotEntries`, whichever is larger.

@@ -313,7 +313,7 @@ checkpointTest("an early one waits for the end of a burst of writes, but not for
     await cluster.wait(sleep(cluster.clock, 20));
   }
   assert.ok(isTaken());
-  assert.ok(cluster.clock.now() - longSince > 200, "10,000 keys are affordable after 0.25 s");
+  assert.ok(cluster.clock.now() - longSince > 800, "10,000 keys are affordable after a second");
 });
 
 Deno.test("the applier identifies its state as Raft does, across terms and changes of members", async () => {

@@ -67,8 +67,8 @@ Deno.test("A checkpoint that only shortens a start waits longer the more it writ
     const growth = { settings, state, log, phase: 0 };
     return slowsStart(growth, 1_000 * seconds) && affordableAfterMs(growth) <= 1_000 * seconds;
   };
-  assert.deepEqual([2, 3].map((seconds) => isWorthwhile(6, 20_000, seconds)), [false, true]);
-  assert.deepEqual([10, 15].map((seconds) => isWorthwhile(30, 90_000, seconds)), [false, true]);
+  assert.deepEqual([5, 15].map((seconds) => isWorthwhile(6, 20_000, seconds)), [false, true]);
+  assert.deepEqual([15, 150].map((seconds) => isWorthwhile(30, 90_000, seconds)), [false, true]);
   assert.equal(isWorthwhile(30, 20_000, 1_000), false, "loading takes longer than the log");
 });
 
