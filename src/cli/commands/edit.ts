@@ -22,6 +22,7 @@ import { describeError } from "../error.ts";
 import { TEXT_TYPE } from "../formats/entry.ts";
 import { jsonOfStored, withKeptType } from "../formats/kept_type.ts";
 import { clashWarnings } from "../formats/neighbours.ts";
+import { connectionWords } from "../io/connection_flags.ts";
 import { onSignals } from "../io/interruption.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
 import { warn } from "../io/messages.ts";
@@ -78,6 +79,7 @@ export function editCommand(context: Context) {
           `--content-type ${shellWord(contentType)}`,
           `--if-revision ${revision}`,
           ...lifetimeFlag(item, context.ports.clock.wallTime()),
+          ...connectionWords(options),
         ].join(" ");
       const written = new TextDecoder("utf-8", { ignoreBOM: true }).decode(value);
       const fault = isJsonType(contentType) && jsonFault(written);

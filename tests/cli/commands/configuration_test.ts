@@ -471,3 +471,9 @@ test("names that would keep a program from starting warn, and other scripts do n
   }
   assert.equal((await t.keva("put p/关于 x")).stderr, "");
 });
+
+test("the command that stores a draft goes to the same cluster", async (t) => {
+  await t.client.putJson("p/a", { a: 1 });
+  const { stderr } = await t.keva("edit p/a -e n1:2", editor(() => "{"));
+  assert.match(stderr, /keva put p.a .* --endpoints n1:2/);
+});
