@@ -21,7 +21,10 @@ async function halted(t: ReturnType<typeof setting>, cluster: Cluster) {
   const all = ["x", "y", "z"].map(start);
   await allSay(all, /is ready/);
   await t.client.put("a/A", "wrong");
-  const failed = await until("a failure", () => all.find(({ text }) => /ended with 3/.test(text)));
+  const failed = await until(
+    "a failure",
+    () => all.find(({ text }) => /restarts: it ended with 3/.test(text)),
+  );
   const others = all.filter((one) => one !== failed);
   await allSay(
     others,
@@ -72,6 +75,8 @@ clusterTest(
     await others.pop()!.kill();
     const again = start("w");
     await again.line(/is not ready with the new A;/);
+    assert.match(again.text, /no instance is ready with the newest variables/);
+    assert.doesNotMatch(again.text, /starts again at the next change/);
     await t.client.put("a/A", "2");
     await allSay([again, ...others], /start 2c/);
     assert.deepEqual(starts(others[0]!), ["start 1", "start 2c"]);

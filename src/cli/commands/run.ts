@@ -137,7 +137,8 @@ export function runCommand(context: Context) {
       const ending = await supervisor.run(async (signal) => {
         const first = await connection.whenAvailable(signal, async () => {
           const reading = await environment.read(signal);
-          await (group ? group.checkAccess(signal) : registration?.begin(signal));
+          await group?.checkAccess(signal);
+          await (group ? registration?.checkAccess(signal) : registration?.begin(signal));
           return reading;
         });
         const parts = { supervisor, environment, registration, check, first, signal };

@@ -6,6 +6,9 @@ import type { Context } from "../context.ts";
 import { printNotice, warn } from "../io/messages.ts";
 import { persist } from "./persistence.ts";
 
+/** A write on the condition of this revision tests the permission, and stores nothing. */
+const UNREACHED_REVISION = 10 ** 14;
+
 export type RegistrationOptions = {
   readonly client: KevaClient;
   readonly key: Uint8Array;
@@ -31,6 +34,15 @@ export class Registration {
 
   get isHeld(): boolean {
     return this.#registered !== undefined;
+  }
+
+  /** Fails before the program starts if the token could not register it once it is ready. */
+  async checkAccess(signal: AbortSignal): Promise<void> {
+    const { client, key } = this.#options;
+    await client.get(key, { signal });
+    await client.put(key, "", { ifRevision: UNREACHED_REVISION, signal }).catch((error) => {
+      if (!(error instanceof KevaError) || error.status === 403) throw error;
+    });
   }
 
   async begin(signal: AbortSignal): Promise<void> {

@@ -62,7 +62,7 @@ export class RestartsInTurn {
   }
 
   async run(): Promise<never> {
-    await this.#try(this.#tried);
+    await Promise.all([this.#noteUnprovenChange(), this.#try(this.#tried)]);
     if (this.#good === undefined) await this.#fallBack();
     while (true) await (this.#tried === this.#good ? this.#followChange() : this.#recover());
   }
@@ -83,8 +83,7 @@ export class RestartsInTurn {
     if (failure) {
       warn(
         this.#context,
-        `the program has failed, so no other instance restarts: ${failure}; ` +
-          `it starts again at the next change, or in ${RETRY_SECONDS} s`,
+        `the program has failed, so no other instance restarts: ${failure}`,
       );
       await unregister();
       return await this.#persist(() => group.reportFailure(failure, signal));
@@ -94,6 +93,17 @@ export class RestartsInTurn {
     await register();
     await this.#persist(() => group.reportReady(reading, signal));
     printNotice(this.#context, "the program is ready");
+  }
+
+  /** A program that hangs with a wrong value would otherwise be down without a word. */
+  async #noteUnprovenChange(): Promise<void> {
+    const { group, signal } = this.#options;
+    if (await group.goodRevision(signal).catch(() => undefined) === undefined) return;
+    printNotice(
+      this.#context,
+      "no instance is ready with the newest variables yet; " +
+        "if the program ends or exceeds --ready-within, it gets the former ones",
+    );
   }
 
   /** Without this, each reboot during a halt would cost a further instance. */
@@ -113,6 +123,10 @@ export class RestartsInTurn {
 
   async #recover(): Promise<void> {
     const [{ environment, group, signal }, good] = [this.#options, this.#good];
+    printNotice(
+      this.#context,
+      `the program starts again at the next change, or in ${RETRY_SECONDS} s`,
+    );
     const due = new AbortController();
     const timer = this.#context.ports.clock.after(RETRY_SECONDS * 1000, () => due.abort());
     const next = await environment.changedFrom(this.#tried, AbortSignal.any([signal, due.signal]))

@@ -58,6 +58,10 @@ Deno.test(
       assert.equal(await refused.exit, 1);
       assert.match(refused.stderr(), /needs to read, watch and write under turns\//);
       await admin(site, ...["read", "watch", "write"].map((one) => `policy add p,a,turns/,${one}`));
+      const registering = line.replace("-- x", "--register app/me=x -- x");
+      const unregistered = start(registering, { ...site.overrides, env });
+      assert.deepEqual([await unregistered.exit, unregistered.stdout()], [1, ""]);
+      assert.match(unregistered.stderr(), /write/);
       const allowed = start(line, { ...site.overrides, env });
       await allowed.says("is ready");
       await admin(site, "put app/A 2");
