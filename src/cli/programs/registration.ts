@@ -1,6 +1,6 @@
 /** The key of `keva run --register`, with its events as messages. */
 
-import { CommandError } from "../../base/mod.ts";
+import { CommandError, printedKey } from "../../base/mod.ts";
 import { type KevaClient, KevaError, type Registration as Registered } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { printNotice, warn } from "../io/messages.ts";
@@ -36,10 +36,15 @@ export class Registration {
     return this.#registered !== undefined;
   }
 
-  /** Fails before the program starts if the token could not register it once it is ready. */
+  /** Fails before the program starts if it could not be registered once it is ready. */
   async checkAccess(signal: AbortSignal): Promise<void> {
     const { client, key } = this.#options;
-    await client.get(key, { signal });
+    const item = await client.get(key, { signal });
+    if (item !== null && item.lease === undefined) {
+      throw new CommandError(
+        `${printedKey(key)} exists without a lease, so it is other data; register another key`,
+      );
+    }
     await client.put(key, "", { ifRevision: UNREACHED_REVISION, signal }).catch((error) => {
       if (!(error instanceof KevaError) || error.status === 403) throw error;
     });

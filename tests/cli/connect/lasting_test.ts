@@ -62,6 +62,10 @@ Deno.test(
       const unregistered = start(registering, { ...site.overrides, env });
       assert.deepEqual([await unregistered.exit, unregistered.stdout()], [1, ""]);
       assert.match(unregistered.stderr(), /write/);
+      await admin(site, "put app/me data");
+      const taken = start(registering, { ...site.overrides, env });
+      assert.deepEqual([await taken.exit, taken.stdout()], [1, ""]);
+      assert.match(taken.stderr(), /app.me exists without a lease/);
       const allowed = start(line, { ...site.overrides, env });
       await allowed.says("is ready");
       await admin(site, "put app/A 2");
