@@ -38,7 +38,8 @@ async function time(target: Target, results: Results): Promise<void> {
   await Deno.writeTextFile(empty, "");
   const emptyMs = await msOf(deno, ["run", "--no-config", "--no-lock", empty]);
   results.add(target, { name: "empty program: ms", value: emptyMs });
-  for (const args of [["put", "greeting", "hello"], ["get", "greeting"]]) {
+  // The key is in a folder, as most are, because `put` then also looks at the keys beside it.
+  for (const args of [["put", "app/greeting", "hello"], ["get", "app/greeting"]]) {
     const ms = await msOf(binary, [...args, "--endpoints", `127.0.0.1:${target.ports[0]}`]);
     const name = `keva ${args[0]}`;
     results.add(target, { name: `${name}: ms`, value: ms });

@@ -25,9 +25,7 @@ function* foldersAbove(key: Uint8Array): Iterable<Uint8Array> {
 /** The first keys of a folder. A failure only costs a warning. */
 async function firstKeysIn(client: KevaClient, prefix: Uint8Array) {
   const options = { prefix, limit: NEIGHBOURS_MAX, timeoutMs: TIMEOUT_MS };
-  return await Array.fromAsync(client.list(options)).catch(
-    () => [],
-  );
+  return await Array.fromAsync(client.list(options)).catch(() => []);
 }
 
 /** Whether keys beside `key` have types. If its folder is new, the folder above it counts. */
