@@ -26,6 +26,8 @@ export class KeptHistory {
   readonly #excused = new Map<string, number>();
   /** The last erasure that each node was seen to have finished. */
   readonly #erased = new WeakMap<Node, number>();
+  /** The level of each node at the last check. */
+  readonly #levels = new WeakMap<Node, number>();
   #isActive: boolean;
 
   constructor(options: Options) {
@@ -63,7 +65,11 @@ export class KeptHistory {
     for (const id of cluster.running) {
       const node = cluster.node(id);
       const { level, history: { floor, floorCause } } = node.state;
-      if (level < CHECKPOINT_FORMAT_LEVEL) this.excuse(id);
+      // A node can begin a snapshot without history and then raise its level, all in one step.
+      if (Math.min(level, this.#levels.get(node) ?? level) < CHECKPOINT_FORMAT_LEVEL) {
+        this.excuse(id);
+      }
+      this.#levels.set(node, level);
       const wasErasing = this.#wasErasing(node);
       if (node.state.isClosed || floor <= (this.#excused.get(id) ?? 0)) continue;
       const ageMs = Math.round(timeline.ageMs(floor));
