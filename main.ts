@@ -23,6 +23,7 @@ import {
   runGuardProcessIfRequested,
   runPrivilegedSetup,
   s3FetchAndEnvironment,
+  seedTlsInBackground,
   thisProcess,
   tlsDialer,
   tlsFetch,
@@ -54,7 +55,11 @@ const context: Context = {
   version: manifest.version,
   ports,
   fetch,
-  tlsFetch,
+  tlsFetch: (trust) => {
+    // Nobody waits for the seeding, so only the owner of the process may start it.
+    seedTlsInBackground();
+    return tlsFetch(trust);
+  },
   tlsDialer,
   outside: s3FetchAndEnvironment(),
   gunzip,

@@ -67,7 +67,9 @@ function namesByFolder(files: readonly string[]): string[] {
 
 /** The first errors stand at the very end, because a log of CI may show only its last lines. */
 function causesOf({ name, output }: Outcome): string[] {
-  const errors = withoutColours(output).match(/^error: (?!Test failed).*\n?(?:.*\n){0,4}/gm) ?? [];
+  const errors =
+    withoutColours(output).match(/^(?:.* => .*\n)?error: (?!Test failed).*\n?(?:.*\n){0,4}/gm) ??
+      [];
   return [
     name,
     ...errors.slice(0, CAUSES_MAX).map((text) =>

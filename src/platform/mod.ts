@@ -51,6 +51,7 @@ export * from "./process/process.ts";
 export * from "./random.ts";
 export * from "./tls/tls_dial.ts";
 export { tlsFetch } from "./tls/tls_fetch.ts";
+export { seedTlsInBackground } from "./workarounds/tls_seed.ts";
 export * from "./tls/tls_network.ts";
 export * from "./process/usage.ts";
 export { keepDebuggerClosed } from "./workarounds/signals.ts";

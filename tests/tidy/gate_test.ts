@@ -64,6 +64,7 @@ Deno.test("the summary has the output of a failed job, and its skipped tests wit
   assert.match(text, /── left out; .*\nt: a, b\n/);
   assert.match(text, /── output of [^]*Error: planted/);
   assert.match(text, /── 1 skipped: needs a moon\n\S+: says "hello": twice\n/);
+  assert.match(text, /── failed\n.*\n +fails => .*\n +error: Error: planted/);
   assert.match(text, /The build failed.\n\n1 passed, 2 failed$/);
 });
 

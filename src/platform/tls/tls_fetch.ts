@@ -7,7 +7,6 @@ import {
   checkCertificateAndKey,
   privateKeyOnly,
 } from "./tls_credentials.ts";
-import { seedTlsInBackground } from "../workarounds/tls_seed.ts";
 
 /** Authorities and client certificate in the form that the runtime takes. */
 export type DenoTlsOptions = {
@@ -18,7 +17,6 @@ export type DenoTlsOptions = {
 
 /** Returns a `fetch` with these TLS settings, or which certificate or key is invalid. */
 export function tlsFetch(trust: TlsClientSettings): Result<typeof fetch, string> {
-  seedTlsInBackground();
   const tls = denoTlsOptions(trust);
   if (!tls.ok) return tls;
   const client = Deno.createHttpClient(tls.value);

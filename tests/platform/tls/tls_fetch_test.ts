@@ -172,3 +172,13 @@ Deno.test("tlsFetch() reports which certificate or key is wrong", () => {
     "the certificate of this client: the private key does not match the certificate",
   );
 });
+
+Deno.test("tlsFetch() starts no work that outlasts it", async () => {
+  const script = `
+    import { tlsFetch } from "${import.meta.resolve("../../../src/platform/tls/tls_fetch.ts")}";
+    crypto.subtle.generateKey = async () => console.log("makes a key");
+    Object.defineProperty(navigator, "hardwareConcurrency", { value: 2 });
+    console.log(String(tlsFetch({}).ok));`;
+  const { stdout } = await new Deno.Command(Deno.execPath(), { args: ["eval", script] }).output();
+  assert.equal(new TextDecoder().decode(stdout), "true\n");
+});
