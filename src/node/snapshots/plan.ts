@@ -44,6 +44,8 @@ const FREEING_MS = { neededRoom: 200, unusedValues: 5_000, wastedLog: 60_000 };
 const FOR_VALUES_MS = 60_000;
 /** A node counts as idle, and takes a checkpoint sooner, after applying nothing for this long. */
 const QUIET_MS = 200;
+/** The last checkpoint counts as at least this large, so that a short burst of writes ends first. */
+const BURST_BYTES = 1024 * 1024;
 /**
  * While a follower is unreachable, the log may grow to this share of the data's size before it is
  * compacted. That lets the follower catch up without a snapshot when it returns.
@@ -127,8 +129,10 @@ function isGoodMoment(facts: SnapshotFacts): boolean {
   // unreachable ones if replaying the log would read stored values (`startNeedsValues`). One
   // damaged value could then block a restart, and a checkpoint avoids that replay.
   const isLogNeeded = startNeedsValues ? isLogAwaited(facts) : behind.length > 0;
-  return isCaughtUp && !isLogNeeded &&
-    waitedMs >= affordableAfterMs(withCost(growth, sizes.nextBytes));
+  // While the data grows, a wait that depended on the next checkpoint would keep getting longer. A
+  // new node would then have no checkpoint for its increments to build on.
+  const costBytes = Math.min(Math.max(sizes.newestBytes, BURST_BYTES), sizes.nextBytes);
+  return isCaughtUp && !isLogNeeded && waitedMs >= affordableAfterMs(withCost(growth, costBytes));
 }
 
 function isWasteful({ growth: { log }, sizes, sinceMs: { freed } }: SnapshotFacts): boolean {

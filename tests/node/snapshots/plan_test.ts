@@ -62,6 +62,11 @@ const UNUSED = { sizes: { ...SIZES, unusedValueBytes: 70 * MIB } };
 const CATCHING_UP = { behind: [{ isUp: true, hasLog: true }] };
 const ABSENT = { behind: [{ isUp: false, hasLog: true }] };
 const MANY = withLog(1, 20_000);
+const grownFrom = (newestBytes: number) => ({
+  ...MANY,
+  ...since({ applied: 0, helpful: 2_000 }),
+  sizes: { ...SIZES, newestBytes, nextBytes: 4 * MIB },
+});
 
 const PLANS: [string, Partial<SnapshotFacts>, SnapshotReason | null][] = [
   ["a short log", {}, null],
@@ -82,6 +87,8 @@ const PLANS: [string, Partial<SnapshotFacts>, SnapshotReason | null][] = [
   ["many changes", MANY, "start"],
   ["a burst of changes", { ...MANY, ...since({ applied: 0 }) }, null],
   ["lasting changes", { ...MANY, ...since({ applied: 0, helpful: 2_000 }) }, "start"],
+  ["growing data without a checkpoint", grownFrom(0), "start"],
+  ["growing data after a large checkpoint", grownFrom(3 * MIB), null],
   ["many changes and an absent follower", { ...MANY, ...ABSENT }, null],
   ["many changes in an old format", { ...MANY, sizes: { ...SIZES, hasCheckpoints: false } }, null],
   ["a start that needs values", { startNeedsValues: true, ...ABSENT }, "start"],
