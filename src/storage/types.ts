@@ -63,12 +63,12 @@ export type RecoveryLoader = {
    * Loads the snapshot at which the log starts, so that recovery need not read it too. True only if
    * it was read to its end without an error. After false, recovery checks it, and may choose
    * another one. Value files cannot be written yet. The loaded state may go on to a position for
-   * which `isCommitted` is true.
+   * which `canResumeAt` is true.
    */
   load(
     snapshots: SnapshotStore,
     ref: SnapshotRef,
-    isCommitted: (position: Position) => boolean,
+    canResumeAt: (position: Position) => boolean,
   ): Promise<boolean>;
 };
 

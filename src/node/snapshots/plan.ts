@@ -37,7 +37,7 @@ export type SnapshotReason = typeof SNAPSHOT_REASONS[number];
  */
 const FREEING_MS = { neededRoom: 200, unusedValues: 5_000, wastedLog: 60_000 };
 /**
- * Some entries, such as increments, read a stored value. If that value is damaged, a sole voter
+ * Some entries, such as sums, read a stored value. If that value is damaged, a sole voter
  * cannot replay the entry at a restart. So it takes a checkpoint after such entries, but at most
  * once in this interval.
  */

@@ -200,7 +200,7 @@ export class Snapshots {
 
   /**
    * Called before the node stops. A sole voter takes a last checkpoint if a restart would replay
-   * entries that read stored values, such as increments. If such a value were damaged, no other
+   * entries that read stored values, such as sums. If such a value were damaged, no other
    * voter could repair it, and the replay would be stuck.
    */
   async takeBeforeStop(deadlineAt: number): Promise<void> {
@@ -346,7 +346,7 @@ export class Snapshots {
 
   /**
    * Whether this node is the only voter, and a restart would replay an entry that reads a stored
-   * value, such as an increment. If that value were damaged, no other voter could repair it, and
+   * value, such as a sum. If that value were damaged, no other voter could repair it, and
    * the replay would be stuck.
    */
   get #startNeedsValues(): boolean {

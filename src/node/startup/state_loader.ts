@@ -48,13 +48,13 @@ export class StateLoader implements RecoveryLoader {
   async load(
     snapshots: SnapshotStore,
     snapshot: SnapshotRef,
-    isCommitted: (position: Position) => boolean,
+    canResumeAt: (position: Position) => boolean,
   ): Promise<boolean> {
     const opened = snapshots.open(snapshot.position);
     if (opened.ok) opened.value.close();
     if (!opened.ok || opened.value.head.valueFiles === undefined) return false;
     const increment = snapshots.increments.positions()
-      .find((one) => one.index > snapshot.position.index && isCommitted(one));
+      .find((one) => one.index > snapshot.position.index && canResumeAt(one));
     let state = increment && await this.#readIncrement(snapshots, snapshot.position, increment);
     if (state?.ok === false) {
       const fields = { index: increment?.index, reason: state.error };

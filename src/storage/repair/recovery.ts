@@ -94,9 +94,12 @@ export async function recoverForStartup(
   const { replay } = log.value;
   const { snapshotRef, hard } = replay.shape;
   snapshots.startFrom(snapshotRef);
-  const isCommitted = (at: Position) => at.index <= hard.commit && replay.holds(at);
+  // The voters in an increment decide whether its values are verified, so they must be current.
+  const canResumeAt = (at: Position) =>
+    at.index <= hard.commit && replay.holds(at) &&
+    replay.after(at.index).entries.every(({ kind }) => kind !== "membership");
   const isValid = snapshotRef.position.index > 0 &&
-    (await loader?.load(snapshots, snapshotRef, isCommitted) ?? false);
+    (await loader?.load(snapshots, snapshotRef, canResumeAt) ?? false);
   const state = recoverState(log.value, snapshots, { path: `${path}/snapshots`, isValid });
   // Only a loaded checkpoint holds the files of its history, which the start would otherwise delete.
   if (state.ok && state.value.fellBack && state.value.snapshot !== undefined) {

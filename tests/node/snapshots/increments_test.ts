@@ -204,3 +204,15 @@ Deno.test("two increments are kept, until a checkpoint or an erasure", async () 
   await cluster.clock.until(() => cluster.node("n1").status().erasure?.doneRevision === revision);
   assert.deepEqual(incrementsOf(cluster), []);
 });
+
+Deno.test("a node that became the only voter after its increment applies the log", async () => {
+  const cluster = await withCheckpoint({ nodes: 2 });
+  await untilIncrement(cluster);
+  const { members } = new Service({ replica: cluster.node("n1"), clock: cluster.clock });
+  valueOf(await cluster.wait(members.remove(nobody, { name: "n2" })));
+  await cluster.clock.until(() => cluster.node("n1").membership.voters.length === 1);
+  await put(cluster, "key 1");
+  cluster.kill("n2");
+  assert.notDeepEqual(incrementsOf(cluster), []);
+  assert.doesNotMatch(await restart(cluster), /recovered .*"increment"/);
+});
