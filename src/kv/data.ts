@@ -57,7 +57,7 @@ export class ReplicatedData {
   /** Read-only access to items and expiry times. Only the methods of this class change them. */
   readonly items: Pick<
     Items,
-    "sizeBytes" | "unusedBytes" | "range" | "count" | "inFile"
+    "sizeBytes" | "unusedBytes" | "tableBytes" | "range" | "count" | "inFile"
   >;
   readonly expiries: Pick<Expiries, "nextMs" | "due">;
   readonly files: StateFiles;

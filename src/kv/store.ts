@@ -209,6 +209,11 @@ export class KvState {
     return this.#data.items.sizeBytes;
   }
 
+  /** The memory for the table of items and its indexes. */
+  get tableBytes(): number {
+    return this.#data.items.tableBytes;
+  }
+
   /** The size of all keys, content types and values. */
   get dataBytes(): number {
     return this.sizeBytes - this.unusedBytes + this.files.liveBytes;

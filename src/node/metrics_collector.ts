@@ -287,6 +287,7 @@ export class NodeMetricsCollector {
       memory: {
         items: kv.sizeBytes - kv.unusedBytes,
         unused: kv.unusedBytes,
+        tables: kv.tableBytes,
         history: kv.history.memoryBytes,
         views: kv.viewBytes,
         log: raft.logBytes,

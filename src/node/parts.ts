@@ -96,6 +96,7 @@ export function createParts(
   const reads = new Reads();
   const proposals = new Proposals();
   const memory = new MemoryReleaseScheduler(node.ports, node.storage.memoryBytes);
+  memory.loaded(opened.state.kv.sizeBytes + opened.state.kv.tableBytes);
   const hangs = new HangDetector(clock, RESTING_TICKS_MAX * tickMs);
   const serving = new Serving({ node, clock, raft, halt, isStopped, reads, proposals });
   const hooks: ApplierHooks = {

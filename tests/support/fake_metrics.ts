@@ -92,6 +92,7 @@ export function fakeMetrics(status: NodeStatus): NodeMetrics {
       log: 89,
       cache: 9_113,
       unwritten: 9_114,
+      tables: 9_115,
     },
     process: { cpuSeconds: 8.1, residentBytes: 82, heapBytes: 83, bufferBytes: 85, openFiles: 84 },
   };

@@ -49,6 +49,11 @@ export class Items {
     return this.#slabs.unusedBytes;
   }
 
+  /** The memory for the table of items and its two indexes. */
+  get tableBytes(): number {
+    return this.#slots.memoryBytes + this.#index.memoryBytes + this.#order.memoryBytes;
+  }
+
   get order(): KeyOrder {
     this.#completeOrder();
     return this.#order;

@@ -20,6 +20,10 @@ export class KeyIndex {
   readonly #tables = Array.from({ length: 2 ** TABLE_BITS }, () => new Table());
   #size = 0;
 
+  get memoryBytes(): number {
+    return this.#tables.reduce((sum, table) => sum + table.memoryBytes, 0);
+  }
+
   get size(): number {
     return this.#size;
   }
@@ -63,6 +67,10 @@ class Table {
   /** The hashes and slots from `addLater`, and how many of these numbers are in use. */
   #later = NONE;
   #laterLength = 0;
+
+  get memoryBytes(): number {
+    return this.#buckets.byteLength + this.#later.byteLength;
+  }
 
   addLater(hash: number, slot: Slot): void {
     if (this.#laterLength === LATER_LENGTH_MAX) this.completed();

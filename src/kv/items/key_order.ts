@@ -38,6 +38,10 @@ export class KeyOrder {
   readonly #runs: Run[] = [];
   #epoch = 0;
 
+  get memoryBytes(): number {
+    return this.#runs.length * RUN_SLOTS * Uint32Array.BYTES_PER_ELEMENT;
+  }
+
   /** The present order. Later changes do not affect it. */
   freeze(): SortedSlotRuns {
     this.#epoch++;

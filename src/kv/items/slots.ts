@@ -47,6 +47,13 @@ export class ItemSlotTable {
   /** The first free slot. Free slots form a list: each has the next one in its second word. */
   #firstFree: Slot = NO_SLOT;
 
+  get memoryBytes(): number {
+    return [...this.#pages, ...this.#counts].reduce(
+      (sum, page) => sum + (page?.byteLength ?? 0),
+      0,
+    );
+  }
+
   /** All slots so far are below this one. */
   get end(): Slot {
     return this.#end;

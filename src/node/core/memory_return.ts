@@ -12,6 +12,8 @@ import type { Index } from "../../raft/mod.ts";
 /** Memory is returned only if this much was freed. Less is not worth a garbage collection. */
 const FREED_BYTES_MIN = 16 * 1024 * 1024;
 const FREED_SHARE_MIN = 1 / 4;
+/** Loading a smaller state leaves too little garbage to be worth a collection. */
+const LOADED_BYTES_MIN = 2 * 1024 * 1024;
 /** Freed memory is returned after this delay, so that a burst of deletes causes only one return. */
 const DELAY_MS = 2_000;
 
@@ -75,6 +77,16 @@ export class MemoryReleaseScheduler {
   /** Called when `bytes` of memory have become garbage. A large amount is released at once. */
   dropped(bytes: number): void {
     if (bytes >= FREED_BYTES_MIN) this.#ports.process.returnMemory?.();
+  }
+
+  /**
+   * Called with the size of the state that a start has loaded. The garbage of loading is there
+   * before the first tick, so it would never count as growth.
+   */
+  loaded(bytes: number): void {
+    if (bytes < LOADED_BYTES_MIN) return;
+    this.#restingBytes = 0;
+    this.#period.at = this.#ports.clock.now();
   }
 
   /** Gives memory back after a short delay. Calls in quick succession count as one. */

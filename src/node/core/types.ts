@@ -319,11 +319,14 @@ export type NodeMetrics = {
   readonly values: ValueMetrics;
   /**
    * Bytes in memory, by use. `items` excludes values, and `unused` is free space between items.
-   * `views` is old items kept for snapshots and backups. `unwritten`
-   * is data that has yet to reach the value files.
+   * `tables` is their metadata and indexes. `views` is old items kept for snapshots and backups.
+   * `unwritten` is data that has yet to reach the value files.
    */
   readonly memory: Readonly<
-    Record<"items" | "unused" | "history" | "views" | "log" | "cache" | "unwritten", number>
+    Record<
+      "items" | "unused" | "tables" | "history" | "views" | "log" | "cache" | "unwritten",
+      number
+    >
   >;
   readonly process: ProcessUsage;
 };

@@ -1,7 +1,7 @@
 /** Old entries leave the memory before a snapshot covers them, and followers still get them. */
 
 import assert from "node:assert/strict";
-import { utf8 } from "../../../src/base/mod.ts";
+import { EMPTY, utf8 } from "../../../src/base/mod.ts";
 import { overwrite } from "../../storage/support.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 import { valueOf } from "../../support/value_of.ts";
@@ -111,4 +111,23 @@ Deno.test("The answer to a write that was applied from disk shows that write", a
     const found = deleted.items.map(({ key, item }) => [key, item.value.subarray(0, 2)]);
     assert.deepEqual(found, [[utf8(`${at}`), values[at]?.subarray(0, 2)]]);
   }
+});
+
+Deno.test("The metrics count the tables, which take more memory than short keys", async () => {
+  const cluster = await SimCluster.started({ nodes: 1 });
+  const [node, keys] = [cluster.node(await cluster.leader()), 8_000];
+  for (let first = 0; first < keys; first += 100) {
+    const mutations = Array.from(
+      { length: 100 },
+      (
+        _,
+        at,
+      ) => ({ kind: "put", key: utf8(`${first + at}`), value: EMPTY, contentType: "" } as const),
+    );
+    assert.ok(
+      (await cluster.wait(node.execute({ checks: [], mutations }, cluster.clock.now() + 5_000))).ok,
+    );
+  }
+  const bytesPerKey = node.metrics().memory.tables / keys;
+  assert.ok(bytesPerKey >= 60 && bytesPerKey < 100, `${bytesPerKey}`);
 });

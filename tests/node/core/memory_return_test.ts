@@ -85,3 +85,20 @@ Deno.test("MemoryReturn acts once when a node that has grown comes to rest", () 
   assert.equal(returnsAfter(200, 0.02), 1);
   assert.equal(returnsAfter(210, 0.02), 1, "it has hardly grown");
 });
+
+Deno.test("MemoryReturn acts once after a start that has loaded much data", () => {
+  const returns = [0, 4 * MIB].map((sizeBytes) => {
+    const clock = new VirtualClock();
+    let count = 0;
+    const process = { usage: () => usageOf(100, 0), returnMemory: () => count++ };
+    const memory = new MemoryReleaseScheduler({ clock, process });
+    memory.loaded(sizeBytes);
+    for (let second = 0; second < 30; second++) {
+      memory.tick({ sizeBytes, applied: 1 }, 1);
+      assert.ok(second > 3 || count === 0, "the first requests come first");
+      clock.stall(1_000);
+    }
+    return count;
+  });
+  assert.deepEqual(returns, [0, 1]);
+});
