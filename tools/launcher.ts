@@ -97,6 +97,13 @@ if [ ! -x "$keva_library/deno" ]; then
 fi
 ${former.join("\n")}
 unset ${FOREIGN_VARIABLES.join(" ")}
+# Some shells drop variables such as log.level, but the program of "keva run" must get them.
+case " $* " in *" -- "*)
+  export _KEVA_DROPPED="$(
+    { LC_ALL=C command -p grep -azv '^[A-Za-z_][A-Za-z0-9_]*=' "/proc/$$/environ" |
+      command -p base64; } 2> /dev/null
+  )" ;;
+esac
 export DENO_DIR="$keva_library/cache"
 ${variables.join("\n")}
 keva_filled=$DENO_DIR/filled$keva_library

@@ -66,6 +66,8 @@ export type PrepareProgram = (
       readonly sharesTerminal: boolean;
       /** Called for each process that gets SIGTERM only after a wait, as "node (pid 7)". */
       readonly onLateSignal?: (name: string) => void;
+      /** Until this aborts, the program may be prepared again, even if Keva's files are replaced. */
+      readonly restartsUntil?: AbortSignal;
     };
   },
 ) => Promise<Result<GuardedProgram, string>>;

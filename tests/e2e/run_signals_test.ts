@@ -225,6 +225,47 @@ runTest("as process 1, keva run passes on signals and reaps zombies", [
   assert.equal((await process.end()).code, 7);
 });
 
+runTest("as process 1, keva run loses no SIGHUP that soon follows another", [
+  program("PID namespaces", "unshare", ...UNSHARE, "true"),
+], async (t) => {
+  const script = `trap 'n=$((n + 1)); echo reload $n' HUP; echo start; ${WAIT}`;
+  const process = t.under("unshare", (words) => [...UNSHARE, ...words, "--", "sh", "-c", script]);
+  await process.line(/start/);
+  for (const count of [1, 2, 3]) {
+    Deno.kill(childrenOf(process.pid)[0]!, "SIGHUP");
+    await process.line(new RegExp(`reload ${count}`));
+  }
+});
+
+runTest("a restart works after Keva's files and the directory were replaced", [], async (
+  t,
+  directory,
+) => {
+  const prepare =
+    'mkdir old work && for f in "$0" "$0.lib"; do [ -e "$f" ] && cp -a "$f" old; done' +
+    '; cd work && exec ../old/"${0##*/}" "$@"';
+  const script = "echo start $A $$ $(ls); exec sleep 600";
+  const command = ["--restart", "--", "sh", "-c", script];
+  const process = t.under("sh", (words) => ["-c", prepare, ...words, ...command]);
+  await process.line(/start 1/);
+  for (const name of ["old", "work"]) Deno.removeSync(`${directory}/${name}`, { recursive: true });
+  Deno.mkdirSync(`${directory}/work`);
+  Deno.writeTextFileSync(`${directory}/work/new`, "");
+  await t.client.put("a/A", "2");
+  await process.line(/start 2 \d+ new/);
+  // The output ends only if the guard, which is the first one still, stops the second program.
+  Deno.kill(process.pid, "SIGKILL");
+  await process.end();
+});
+
+runTest("a program gets variables whose names no shell takes", [], async (t) => {
+  const process = t.keva(["run", "a/", "--", "env"], { "log.level": "a=b\nc", "my-name": "" });
+  assert.equal((await process.end()).code, 0);
+  assert.match(process.text, /^log\.level=a=b\nc$/m);
+  assert.match(process.text, /^my-name=$/m);
+  assert.doesNotMatch(process.text, /DROPPED/);
+});
+
 runTest(
   "the command of a script with a trap gets SIGTERM, and no variable for a lock",
   [],

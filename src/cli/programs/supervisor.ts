@@ -133,6 +133,7 @@ export class Supervisor {
     // Under `nohup`, only a session of its own keeps the hang-up from the program.
     const asIfAlone = {
       sharesTerminal: !this.#context.ignoresHangUp,
+      restartsUntil: this.#ending.signal,
       onLateSignal: (name: string) =>
         warn(
           this.#context,

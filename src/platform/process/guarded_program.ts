@@ -47,7 +47,10 @@ const TERMINAL_SIGNALS: readonly SignalName[] = ["SIGINT", "SIGQUIT", "SIGWINCH"
 
 type Variables = Readonly<Record<string, string>>;
 
-/** A message to the guard, as a line of JSON. It uses wall time, which both processes share. */
+/**
+ * A message to the guard, as a line of JSON; null withdraws the last one. It uses wall time, which
+ * both processes share.
+ */
 type Order = {
   readonly pid: number;
   readonly killAtWallMs: number;
@@ -60,10 +63,13 @@ type Order = {
 /** Returns a function that prepares programs. They get the environment as it is at this call. */
 export function createDeadlineProgramRunner(): PrepareProgram {
   const env = envBeforeLauncher();
+  let [lastGuard, directory]: [Guard?, string?] = [];
   return async ({ command, graceMs, asIfAlone }) => {
     if (Deno.build.os === "windows") return err("Windows has no process groups");
-    const guard = await startGuard();
+    directory = enterAgainIfDeleted(directory);
+    const guard = lastGuard?.take() ? ok(lastGuard) : await startGuard(asIfAlone?.restartsUntil);
     if (!guard.ok) return guard;
+    lastGuard = guard.value;
     const mark = asIfAlone?.sharesTerminal && hasTerminal() ? newMark() : undefined;
     const [witness, groupWitness] = await Promise.all([
       asIfAlone && SignalWitness.start(mark === undefined),
@@ -85,20 +91,74 @@ export function createDeadlineProgramRunner(): PrepareProgram {
   };
 }
 
+/**
+ * Returns the current directory. No program starts in a deleted one, and a deployment may have made
+ * the `former` one anew.
+ */
+function enterAgainIfDeleted(former: string | undefined): string | undefined {
+  const current = tryOrUndefined(() => Deno.cwd());
+  if (current === undefined && former !== undefined) tryOrUndefined(() => Deno.chdir(former));
+  return current ?? former;
+}
+
 /** A process in a pipeline has a terminal too, although none of its streams may be one. */
 function hasTerminal(): boolean {
   using terminal = tryOrUndefined(() => Deno.openSync("/dev/tty"));
   return terminal !== undefined;
 }
 
-async function startGuard(): Promise<Result<Deno.ChildProcess, string>> {
+async function startGuard(keptUntil: AbortSignal | undefined): Promise<Result<Guard, string>> {
   try {
     const streams = { stdin: "piped", stdout: "piped", stderr: "null" } as const;
     const guard = commandToSpawnSelf([GUARD_ARGUMENT], { ...streams, detached: true }).spawn();
-    for await (const _ready of guard.stdout) return ok(guard);
+    for await (const _ready of guard.stdout) return ok(new Guard(guard, keptUntil));
     return err(`the process that guards it ended with ${(await guard.status).code}`);
   } catch (error) {
     return err(`the process that guards it does not start: ${reasonOf(error)}`);
+  }
+}
+
+/**
+ * The guard as its parent sees it. Until `keptUntil` aborts, it is kept for the next start of the
+ * program, because an upgrade of Keva may have deleted the files from which a new one would start.
+ */
+class Guard {
+  readonly #process: Deno.ChildProcess;
+  readonly #orders: WritableStreamDefaultWriter<Uint8Array>;
+  readonly #keptUntil: AbortSignal | undefined;
+  #state: "inUse" | "idle" | "ended" = "inUse";
+
+  constructor(process: Deno.ChildProcess, keptUntil: AbortSignal | undefined) {
+    this.#process = process;
+    this.#orders = process.stdin.getWriter();
+    this.#keptUntil = keptUntil;
+    void process.status.then(() => this.#state = "ended");
+    keptUntil?.addEventListener("abort", () => this.take() && void this.#end());
+  }
+
+  /** Reserves an idle guard. False if it is in use or has ended. */
+  take(): boolean {
+    if (this.#state !== "idle") return false;
+    this.#state = "inUse";
+    return true;
+  }
+
+  /** A failed write is ignored: without the guard, this process still stops the program. */
+  tell(order: Order | null): Promise<void> {
+    return this.#orders.write(utf8(`${JSON.stringify(order)}\n`)).catch(() => {});
+  }
+
+  /** Makes the guard forget its program, whose pid may soon be that of another process. */
+  async release(): Promise<void> {
+    const isWanted = () => this.#state === "inUse" && this.#keptUntil?.aborted === false;
+    if (isWanted()) await this.tell(null);
+    if (isWanted()) this.#state = "idle";
+    else await this.#end();
+  }
+
+  async #end(): Promise<void> {
+    tryOrUndefined(() => this.#process.kill("SIGKILL"));
+    await Promise.all([this.#process.status, this.#orders.abort().catch(() => {})]);
   }
 }
 
@@ -119,8 +179,7 @@ type ProgramOptions = {
 class Program implements GuardedProgram {
   killed: readonly string[] = [];
   readonly #options: ProgramOptions;
-  readonly #guard: Deno.ChildProcess;
-  readonly #orders: WritableStreamDefaultWriter<Uint8Array>;
+  readonly #guard: Guard;
   #pid: number | undefined;
   #child: Deno.ChildProcess | undefined;
   #processes: ProcessTree | undefined;
@@ -136,14 +195,14 @@ class Program implements GuardedProgram {
   /** When all its processes last got a signal that asks them to end. */
   #interruptedAt = -Infinity;
   #endsWithParent = false;
+  #isGuarded = true;
   readonly #passedOn = new Set<SignalName>();
   /** Which of its processes have got SIGTERM. */
   #terminated: "main" | "all" | undefined;
 
-  constructor(guard: Deno.ChildProcess, options: ProgramOptions) {
+  constructor(guard: Guard, options: ProgramOptions) {
     this.#options = options;
     this.#guard = guard;
-    this.#orders = guard.stdin.getWriter();
   }
 
   start(variables: Variables): Result<Promise<number>, ProgramFailure> {
@@ -281,9 +340,8 @@ class Program implements GuardedProgram {
     }
     await this.#passing;
     await Promise.all([this.#options.witness?.close(), this.#options.groupWitness?.close()]);
-    // Kill the guard process: if its input just ended, it would signal a possibly reused pid.
-    await Promise.try(() => this.#guard.kill("SIGKILL")).catch(() => {});
-    await Promise.all([this.#guard.status, this.#orders.abort().catch(() => {})]);
+    this.#isGuarded = false;
+    await this.#guard.release();
   }
 
   /** Sends SIGTERM to the main process, and then to the others as they become due. */
@@ -315,19 +373,17 @@ class Program implements GuardedProgram {
   }
 
   #tellGuard(isStopping: boolean): void {
-    if (this.#pid === undefined) return;
+    if (this.#pid === undefined || !this.#isGuarded) return;
     const { stopsChildren, graceMs, mark } = this.#options;
     // The commands of a script may need a second grace period.
     const extraMs = stopsChildren ? graceMs : 0;
-    const order: Order = {
+    void this.#guard.tell({
       pid: this.#pid,
       killAtWallMs: Date.now() + this.#deadline.leftMs + extraMs,
       graceMs: this.#endsWithParent ? 0 : graceMs,
       isStopping: isStopping || this.#endsWithParent,
       mark,
-    };
-    // A failed write is ignored: without the guard, this process still stops the program.
-    this.#orders.write(utf8(`${JSON.stringify(order)}\n`)).catch(() => {});
+    });
   }
 }
 
@@ -344,8 +400,10 @@ export async function runGuardProcessIfRequested(): Promise<void> {
   let isAlone = false;
   let wake = () => {};
   void eachLine(Deno.stdin.readable, (line) => {
-    const order = JSON.parse(line) as Order;
-    last = { ...order, deadline: new Countdown(order.killAtWallMs - Date.now()) };
+    const order = JSON.parse(line) as Order | null;
+    last = order
+      ? { ...order, deadline: new Countdown(order.killAtWallMs - Date.now()) }
+      : undefined;
     wake();
   }).catch(() => {}).then(() => {
     isAlone = true;
@@ -387,10 +445,16 @@ class Countdown {
 }
 
 export function programFailureOf(error: unknown): ProgramFailure {
-  return { isMissing: error instanceof Deno.errors.NotFound, reason: reasonOf(error) };
+  const isMissing = error instanceof Deno.errors.NotFound && !isDirectoryDeleted();
+  return { isMissing, reason: reasonOf(error) };
+}
+
+function isDirectoryDeleted(): boolean {
+  return tryOrUndefined(() => Deno.cwd()) === undefined;
 }
 
 function reasonOf(error: unknown): string {
+  if (isDirectoryDeleted()) return "the current directory was deleted";
   // The runtime enters the current directory again for each child, which fails after `sudo -u`.
   const isShutOut = error instanceof Deno.errors.PermissionDenied &&
     tryOrUndefined(() => Deno.statSync(`${Deno.cwd()}/.`)) === undefined;

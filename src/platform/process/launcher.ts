@@ -5,6 +5,7 @@
  */
 
 import { type SignalName, SIGNALS } from "../../base/mod.ts";
+import { tryOrUndefined } from "../calls.ts";
 import { listenForSignal } from "../workarounds/signals.ts";
 import { reapOrphans } from "./orphans.ts";
 
@@ -17,6 +18,9 @@ const FLAGS_VARIABLE = "_KEVA_DENO_FLAGS";
 /** The launcher saves the old value of each variable that it changes under this prefix. */
 const FORMER_PREFIX = "_KEVA_FORMER_";
 
+/** The variables that the shell of `dist/keva` drops for their names: in base64, each ending in 0. */
+const DROPPED_VARIABLE = "_KEVA_DROPPED";
+
 const POLL_MS = 500;
 
 /**
@@ -24,6 +28,8 @@ const POLL_MS = 500;
  * the launcher and this process, and the second signal would cut an orderly shutdown short.
  */
 const REPEATED_WITHIN_MS = 1_000;
+/** These ask for something like a reload, which had better happen twice than be lost. */
+const REQUESTS = { names: ["SIGHUP", "SIGUSR1", "SIGUSR2", "SIGWINCH"], repeatedWithinMs: 100 };
 
 /**
  * As process 1, runs the command in a child and exits with its code. The kernel drops signals that
@@ -58,8 +64,13 @@ export function commandToSpawnSelf(
 
 /** The environment as it was before a launcher changed it for this program. */
 export function envBeforeLauncher(): Record<string, string> {
-  const variables = Deno.env.toObject();
-  delete variables[VARIABLE];
+  const { [VARIABLE]: _, [DROPPED_VARIABLE]: dropped = "", ...variables } = Deno.env.toObject();
+  const assignments = new TextDecoder().decode(
+    tryOrUndefined(() => Uint8Array.fromBase64(dropped)),
+  );
+  for (const [, name, value] of assignments.matchAll(/([^=\0]+)=([^\0]*)\0/g)) {
+    variables[name as string] = value as string;
+  }
   for (const [record, former] of Object.entries(variables)) {
     if (!record.startsWith(FORMER_PREFIX)) continue;
     const name = record.slice(FORMER_PREFIX.length);
@@ -89,9 +100,10 @@ export class Launcher {
   onSignal(name: Deno.Signal, run: () => void): () => void {
     let lastMs = -Infinity;
     let isWanted = true;
+    const withinMs = REQUESTS.names.includes(name) ? REQUESTS.repeatedWithinMs : REPEATED_WITHIN_MS;
     const listener = (): void => {
       const nowMs = performance.now();
-      if (!isWanted || nowMs - lastMs < REPEATED_WITHIN_MS) return;
+      if (!isWanted || nowMs - lastMs < withinMs) return;
       lastMs = nowMs;
       run();
     };
