@@ -118,6 +118,7 @@ import {
   withPrefix,
 } from "./arguments.ts";
 import { LiveValue } from "./live.ts";
+import { under } from "./permissions.ts";
 import { KeptKey } from "./registration.ts";
 import { Updater } from "./update.ts";
 import { bodyOf, JSON_TYPE, jsonOf, jsonText, notJson, readable, STRING_TYPE } from "./values.ts";
@@ -803,6 +804,20 @@ export class KevaClient {
   async removeQuota(prefix: Bytes, options: CallOptions = {}): Promise<void> {
     const target = withParameters(QUOTAS, bytesParameter("prefix", prefix));
     await this.#send({ method: "DELETE", target, asOf: new AsOfRevisionHeader() }, options);
+  }
+
+  /**
+   * Whether the caller may watch any key under `prefix`. A watch hides the other keys instead of
+   * failing. Nodes before 0.4.0 cannot tell, so with them the answer is true.
+   */
+  async mayWatch(prefix: Bytes, options: CallOptions = {}): Promise<boolean> {
+    const request = { method: "GET", target: "/v1/policy/own" } as const;
+    try {
+      return under(bytesOf(prefix), await this.#json(request, options)).watch.length > 0;
+    } catch (error) {
+      if (error instanceof KevaError && error.status === 404) return true;
+      throw error;
+    }
   }
 
   /** Whether the policy allows an action, and which rule decides. */

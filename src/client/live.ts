@@ -16,11 +16,13 @@ import {
   followTransactions,
   type KeyChange,
 } from "./transactions.ts";
-import type { KeyCalls, Live, LiveOptions } from "./types.ts";
+import type { CallOptions, KeyCalls, Live, LiveOptions } from "./types.ts";
 import { settingOf } from "./values.ts";
 import { typeNameOf } from "./key_target.ts";
 
-type Client = FollowingClient & KeyCalls;
+type Client = FollowingClient & KeyCalls & {
+  mayWatch(prefix: Uint8Array, options: CallOptions): Promise<boolean>;
+};
 type Options<T> = LiveOptions<T> & {
   readonly name: Uint8Array;
   readonly isKey: boolean;
@@ -157,6 +159,15 @@ export class LiveValue<T> implements Live<T> {
   async #checkEmpty(): Promise<void> {
     const [{ name }, { signal }] = [this.#options, this.#ended];
     if (this.#prefix.length > 0) await this.#client.get(this.#prefix, { signal });
+    if (!await this.#client.mayWatch(this.#prefix, { signal })) {
+      throw new KevaError({
+        code: "forbidden",
+        status: 403,
+        effect: "none",
+        message: `you may read ${printedKey(this.#prefix)}, but not watch it`,
+        next: 'Allow the action watch with "keva policy add".',
+      });
+    }
     if (!this.#starting || name === this.#prefix) return;
     if (await this.#client.get(name, { signal }).catch(() => null) === null) return;
     throw invalidArgument(

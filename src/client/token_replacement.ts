@@ -5,10 +5,10 @@
  * see. So the client asks a node for the permissions of both.
  */
 
-import { hex } from "../base/mod.ts";
 import type { OwnPermissions } from "../wire/mod.ts";
 import type { CredentialStore } from "./credentials.ts";
 import { KevaError } from "./error.ts";
+import { includesAll, seesAll, under } from "./permissions.ts";
 import type { Answer, Request } from "./transport.ts";
 
 /** Makes one attempt at some node. */
@@ -83,38 +83,4 @@ export class TokenReplacement {
 async function permissionsOf(token: string, ask: Ask): Promise<OwnPermissions | KevaError> {
   const answer = await ask({ target: "/v1/policy/own", token });
   return answer instanceof KevaError ? answer : JSON.parse(new TextDecoder().decode(answer.body));
-}
-
-function includesAll(outer: OwnPermissions, inner: OwnPermissions): boolean {
-  return seesAll(outer, inner) && covers(outer.write, inner.write) &&
-    (outer.inspect || !inner.inspect) && (outer.admin || !inner.admin);
-}
-
-function seesAll(outer: OwnPermissions, inner: OwnPermissions): boolean {
-  return covers(outer.read, inner.read) && covers(outer.watch, inner.watch);
-}
-
-/** The permissions to see keys that begin with `prefix`. */
-function under(prefix: Uint8Array, all: OwnPermissions): OwnPermissions {
-  // In hex, every key with the prefix sorts before the prefix followed by "g".
-  const [first, limit] = [hex(prefix), `${hex(prefix)}g`];
-  const clip = (ranges: OwnPermissions["read"]) =>
-    ranges.map(({ start, end }) => ({
-      start: start > first ? start : first,
-      end: end !== null && end < limit ? end : limit,
-    })).filter(({ start, end }) => start < end);
-  return { ...all, read: clip(all.read), watch: clip(all.watch) };
-}
-
-/** Keys in hex have the same order as their bytes. */
-function covers(outer: OwnPermissions["read"], inner: OwnPermissions["read"]): boolean {
-  return inner.every(({ start, end }) => {
-    let reached = start;
-    for (const range of outer) {
-      if (range.start > reached) break;
-      if (range.end === null) return true;
-      if (range.end > reached) reached = range.end;
-    }
-    return end !== null && reached >= end;
-  });
 }

@@ -183,3 +183,17 @@ Deno.test("a change in a folder of 100,000 names reads only the changed ones", (
   );
   assert.throws(() => after["k1"] = 5, TypeError);
 });
+
+Deno.test("an empty live object starts on a node that cannot tell permissions", () =>
+  withCluster(async (cluster) => {
+    const problem = { code: "routeUnknown", reason: "routeUnknown", effect: "none" };
+    const headers = { "content-type": "application/problem+json" };
+    await using keva = clientOf(
+      cluster,
+      async ({ url }, send) =>
+        url.endsWith("/policy/own")
+          ? Response.json(problem, { status: 404, headers })
+          : await send(),
+    );
+    assert.deepEqual((await keva.live("s/")).value, {});
+  }));

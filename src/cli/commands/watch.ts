@@ -3,6 +3,8 @@
 import { Option } from "@commander-js/extra-typings";
 import { escapedValuePreview, printedKey, usageError } from "../../base/mod.ts";
 import type { WatchEvent } from "../../client/mod.ts";
+import { watchPermissionWarnings } from "../connect/watch_permission.ts";
+import { warn } from "../io/messages.ts";
 import type { Context } from "../context.ts";
 import { LastingConnection } from "../connect/lasting.ts";
 import { runUntilSignal } from "../io/interruption.ts";
@@ -88,10 +90,14 @@ export function watchCommand(context: Context) {
         : (event: WatchEvent) => textLine(event, bytesMax);
       await runUntilSignal(context, async (signal) => {
         const connection = await LastingConnection.open(context, options);
+        const prefix = parsePrefix(text, options);
+        // The watch does not wait for this, because it would miss the changes meanwhile.
+        void watchPermissionWarnings(connection.client, { prefixes: [prefix], signal })
+          .then((warnings) => warnings.forEach((warning) => warn(context, warning)));
         const watch = (signal: AbortSignal) =>
           connection.follow(signal, (following) =>
             connection.client.watch({
-              prefix: parsePrefix(text, options),
+              prefix,
               initial,
               ...from !== undefined && { from },
               ...after !== undefined && { after },

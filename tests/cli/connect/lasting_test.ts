@@ -76,6 +76,38 @@ Deno.test(
 );
 
 Deno.test(
+  "a token that may read but not watch is told so",
+  LENIENT,
+  () =>
+    withSite(async (site) => {
+      const { directory, endpoint, overrides } = site;
+      await admin(
+        site,
+        "token create a --out ./a.token",
+        "policy add p,a,app/,read",
+        "put app/A 1",
+      );
+      await admin(site, "policy add p,a,other/,watch", "ca show --out ./own.pem");
+      const [caFile, tokenFile] = [`${directory}/own.pem`, `${directory}/a.token`];
+      const env = { KEVA_ENDPOINTS: endpoint, KEVA_CACERT: caFile, KEVA_TOKEN_FILE: tokenFile };
+      for (const line of ["run app/ --restart -- x", "watch app/"]) {
+        const command = start(line, { ...overrides, env });
+        await command.says("changes under app/ cannot be seen");
+        command.raise("SIGTERM");
+        await command.exit;
+      }
+      await using client = new KevaClient({ endpoints: [endpoint], caFile, tokenFile });
+      await assert.rejects(client.live("app/"), /may read app\/, but not watch/);
+      await assert.rejects(client.live({ key: "app/A" }), { code: "forbidden" });
+      await admin(site, "policy add p,a,app/,watch");
+      const live = await client.live("app/", { onError: () => {} });
+      await admin(site, "policy remove p,a,app/,watch");
+      await until("the refusal", () => live.error?.code === "forbidden");
+      assert.deepEqual(live.value, { A: "1" });
+    }),
+);
+
+Deno.test(
   "commands wait for the cluster, outlast rotations, and fail once locked out",
   LENIENT,
   () =>
