@@ -13,6 +13,7 @@ import type {
   RevertOptions,
   Version,
 } from "./types.ts";
+import { readable } from "./values.ts";
 
 type Fields = Record<string, unknown>;
 export type Send = (method: "GET" | "POST", target: string) => Promise<Fields>;
@@ -132,8 +133,8 @@ function changeOf(fields: Fields): PastChange {
     ...cause !== undefined && { cause },
   };
   return fields["kind"] === "put"
-    ? { kind: "put", ...about, ...versionOf(fields) }
-    : { kind: "delete", ...about };
+    ? readable({ kind: "put", ...about, ...versionOf(fields) })
+    : readable({ kind: "delete", ...about });
 }
 
 function differenceOf(fields: Fields): Difference {
@@ -142,14 +143,14 @@ function differenceOf(fields: Fields): Difference {
     Difference,
     "againAt" | "kept" | "afterwards"
   >;
-  return {
+  return readable({
     key: keyOf(fields),
-    before: before ? versionOf(before) : null,
-    after: after ? versionOf(after) : null,
+    before: before ? readable(versionOf(before)) : null,
+    after: after ? readable(versionOf(after)) : null,
     ...kept !== undefined && { kept },
     ...afterwards !== undefined && { afterwards },
     ...againAt !== undefined && { againAt },
-  };
+  });
 }
 
 function keyOf(fields: Fields): Uint8Array {
