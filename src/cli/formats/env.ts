@@ -119,6 +119,7 @@ function doubtOf(entry: Entry): string | undefined {
   if (![text, `'${text}'`, `"${text}"`].includes(quotedValue(text))) {
     return "needs escapes, on which shells, Node and dotenv disagree; keva run passes it unchanged";
   }
+  if (/\$[\w{]/.test(text)) return "has a $, which Bun and dotenv-expand take for a variable";
   if (json === undefined || json === `"${text}"`) return undefined;
   if (json === "null") return `is null, which .env lacks; it is written as the text "${text}"`;
   if (json.startsWith('"')) return "is a JSON string, and is written with its quotes";

@@ -4,6 +4,7 @@ import {
   fromUtf8,
   isJsonType,
   jsonFault,
+  literalOf,
   meansString,
   syntaxOf,
   typedJson,
@@ -23,10 +24,19 @@ const KINDS: Readonly<Record<string, string>> = {
   n: "null",
 };
 
+/** Numbers that lose characters when they are read: the version 1.10, the id 007, the hash 12e4567. */
+const MAY_BE_TEXT = /^0\d+$|^\d+\.\d+0$|^\d+e\d+$/;
+
 /** The value in JSON. Undefined if programs get it as text or bytes. */
 export function jsonOfStored({ value, contentType }: Stored): string | undefined {
   const text = fromUtf8(value);
   return text.ok ? typedJson(text.value, contentType) : undefined;
+}
+
+/** The value for a variable. A list is always JSON, also if one of its items has a spelling of YAML. */
+export function variableValue(stored: Stored): Uint8Array {
+  const json = isJsonType(stored.contentType) ? undefined : jsonOfStored(stored);
+  return json?.startsWith("[") ? utf8(json) : stored.value;
 }
 
 /** What to store for `given`. `warn` takes the rest of a sentence that begins with the key. */
@@ -49,8 +59,13 @@ export function withKeptType(old: Stored, given: Stored, warn: (warning: string)
   // A placeholder may well be meant for a string, and a date is one already.
   const isAsBefore = before === "null"
     ? !fault && meansString(text, YAML_TYPE)
-    : before !== undefined && isString(before) && after !== undefined;
-  if (isString(after) && !isAsBefore) {
+    : before !== undefined && isString(before) && (after !== undefined || isDisputed(old));
+  if (isString(after) && !isAsBefore && isDisputed(chosen)) {
+    warn(
+      "is read as a string, but exports in YAML keep its spelling, on which parsers disagree; " +
+        "put a correct value, or make it a string with --content-type text/plain",
+    );
+  } else if (isString(after) && !isAsBefore) {
     warn(
       `had the type ${old.contentType}, but programs get the new value as a string${
         fault ? ` (${fault.text})` : ""
@@ -68,8 +83,17 @@ export function withKeptType(old: Stored, given: Stored, warn: (warning: string)
       `was ${kindOf(old)}, and is now the number ${Number(after)}; ` +
         "--content-type text/plain keeps it as written",
     );
+  } else if (
+    kindOf(old) === "a number" && kindOf(chosen) === "a number" && MAY_BE_TEXT.test(text)
+  ) {
+    warn(`is read as the number ${Number(after)}; --content-type text/plain keeps it as written`);
   } else warnOfOtherKind(old, chosen, warn);
   return chosen;
+}
+
+function isDisputed({ value, contentType }: Stored): boolean {
+  const text = new TextDecoder().decode(value);
+  return syntaxOf(contentType) === "yaml" && literalOf(text, "yaml")?.isDisputed === true;
 }
 
 /** Whether text of YAML or TOML is a whole file, and no mistyped setting or broken JSON. */

@@ -15,7 +15,7 @@ export function variableName(name: string, separator = "_"): string {
 export function separatorOption() {
   return new Option(
     "--separator <text>",
-    "what a slash becomes in the name of a variable: _ by default, __ for .NET",
+    "what a slash becomes in the name of a variable, such as __ (default: _)",
   ).argParser((text) => {
     // Shells drop variables with other characters in their names.
     if (/^\w+$/.test(text)) return text;

@@ -1,6 +1,8 @@
 /** Turns keys into the environment variables of a program. */
 
 import { bytesText, CommandError, fromUtf8, listText, printedKey, utf8 } from "../../base/mod.ts";
+import { dotnetVariables } from "../formats/dotnet.ts";
+import { variableValue } from "../formats/kept_type.ts";
 import { variableName } from "../formats/variable_name.ts";
 
 /**
@@ -43,14 +45,20 @@ export type Variables = ReadonlyMap<string, string>;
 
 export type PrefixItems = {
   readonly prefix: Uint8Array;
-  readonly items: readonly { readonly key: Uint8Array; readonly value: Uint8Array }[];
+  readonly items: readonly Item[];
 };
+
+type Item = { readonly key: Uint8Array; readonly value: Uint8Array; readonly contentType?: string };
+
+/** `isExact` says that its key is spelled like its name. */
+type Candidate = Pick<Item, "key" | "value"> & { readonly name: string; readonly isExact: boolean };
 
 export type VariableOptions = {
   /** The unsafe variables that keys may set. */
   readonly allow: readonly string[];
   readonly uppercase?: boolean | undefined;
   readonly separator?: string | undefined;
+  readonly dotnet?: boolean | undefined;
 };
 
 export type KeyVariables = {
@@ -65,41 +73,32 @@ export type KeyVariables = {
  */
 export function keyVariables(
   prefixes: readonly PrefixItems[],
-  { allow, uppercase, separator }: VariableOptions,
+  options: VariableOptions,
 ): KeyVariables {
   const variables = new Map<string, string>();
   const warnings: string[] = [];
   let bytes = 0;
   for (const { prefix, items } of prefixes) {
-    const keys = new Map<string, Uint8Array>();
-    const spelled = (key: Uint8Array) => new TextDecoder().decode(key.subarray(prefix.length));
-    const nameOf = (key: Uint8Array) => {
-      const given = variableName(spelled(key), separator);
-      return uppercase ? given.toUpperCase() : given;
-    };
-    const isExact = (key: Uint8Array) => spelled(key) === nameOf(key);
-    const { exact = [], converted = [] } = Object.groupBy(
-      items,
-      ({ key }) => isExact(key) ? "exact" : "converted",
-    );
-    for (const { key, value } of [...exact, ...converted]) {
-      const name = nameOf(key);
-      const [text, other] = [fromUtf8(value), keys.get(name)];
+    const taken = new Map<string, Candidate>();
+    const candidates = items.flatMap((item) => candidatesOf(item, prefix, options));
+    for (const candidate of candidates.sort((a, b) => Number(b.isExact) - Number(a.isExact))) {
+      const { key, name, value } = candidate;
+      const [text, other] = [fromUtf8(value), taken.get(name)];
       const leaveOut = (reason: string) =>
         warnings.push(`${printedKey(key)} is left out: ${reason}`);
       if (name === "") leaveOut("it is the prefix itself, and has no name");
-      else if (other !== undefined && isExact(other)) {
-        leaveOut(`${printedKey(other)} overrides it; delete one of them`);
-      } else if (UNSAFE.test(name) && !allow.includes(name)) {
+      else if (other?.isExact) {
+        leaveOut(`${printedKey(other.key)} overrides it; delete one of them`);
+      } else if (UNSAFE.test(name) && !options.allow.includes(name)) {
         leaveOut(`${name} can change what the program runs or trusts; --allow ${name} sets it`);
       } else if (!text.ok || text.value.includes("\0")) leaveOut("its value is not text");
       else if (name.length + value.length > VARIABLE_BYTES_MAX) {
         leaveOut("its value is too long for a variable");
       } else if (other !== undefined) {
-        const both = `${printedKey(other)} and ${printedKey(key)}`;
+        const both = `${printedKey(other.key)} and ${printedKey(key)}`;
         throw new CommandError(`${both} both become the variable ${name}; delete one of them`);
       } else {
-        keys.set(name, key);
+        taken.set(name, candidate);
         variables.set(name, text.value);
       }
     }
@@ -108,6 +107,21 @@ export function keyVariables(
   if (bytes <= ENVIRONMENT_BYTES_MAX) return { variables, warnings };
   const most = bytesText(ENVIRONMENT_BYTES_MAX);
   throw new CommandError(`the variables would take more than ${most}; name a longer prefix`);
+}
+
+function candidatesOf(
+  { key, value, contentType = "" }: Item,
+  prefix: Uint8Array,
+  { uppercase, separator, dotnet }: VariableOptions,
+): Candidate[] {
+  const spelled = new TextDecoder().decode(key.subarray(prefix.length));
+  const variables = dotnet
+    ? dotnetVariables({ name: spelled, value, contentType })
+    : [{ name: variableName(spelled, separator), value: variableValue({ value, contentType }) }];
+  return variables.map(({ name: given, value }) => {
+    const name = uppercase ? given.toUpperCase() : given;
+    return { key, value, name, isExact: name === spelled };
+  });
 }
 
 export function changedNames(before: Variables, after: Variables): string[] {

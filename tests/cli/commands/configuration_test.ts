@@ -477,3 +477,31 @@ test("the command that stores a draft goes to the same cluster", async (t) => {
   const { stderr } = await t.keva("edit p/a -e n1:2", editor(() => "{"));
   assert.match(stderr, /keva put p.a .* --endpoints n1:2/);
 });
+
+test("a version, an id or a hash warns if it is read as a number", async (t) => {
+  await t.client.putJson("p/version", 1.9);
+  for (const text of ["1.10", "0007", "12e4567"]) {
+    assert.match((await t.keva(`put p/version ${text}`)).stderr, /is read as the number/, text);
+  }
+  for (const text of ["1.5", "2.0", "100"]) {
+    assert.equal((await t.keva(`put p/version ${text}`)).stderr, "", text);
+  }
+  assert.match((await t.keva("put p/version 01234")).stderr, /exports in YAML keep its spelling/);
+});
+
+test("edit warns if valid JSON is of another kind", async (t) => {
+  await t.client.putJson("p/flag", true);
+  const runEditor: RunEditor = async (path) => ok(await Deno.writeTextFile(path, '"false"'));
+  const { stderr } = await t.keva("edit p/flag", { runEditor });
+  assert.match(stderr, /p\/flag becomes a string, but was a boolean/);
+});
+
+test("an export names a value that some readers of .env would expand", async (t) => {
+  await t.client.put("p/PASSWORD", "pa$word");
+  assert.match((await t.keva("export p --format env")).stderr, /p\/PASSWORD has a \$/);
+});
+
+test("words that YAML disputes stay strings without a warning", async (t) => {
+  await t.keva("import --prefix p --format yaml", { stdin: "LAND: NO\n" });
+  assert.equal((await t.keva("put p/LAND SE")).stderr, "");
+});

@@ -61,3 +61,31 @@ Deno.test("a key that is left out overrides nothing", () => {
     assert.deepEqual([...variables], [["A_B", "2"]]);
   }
 });
+
+Deno.test("for .NET, names keep their characters, and lists and objects are taken apart", () => {
+  const { prefix, items } = under("a/", {
+    "Logging/Microsoft.AspNetCore": "Warning",
+    "Connections/orders-db": '"a=b"',
+    "Cors/Origins": '["x", {"Port": 1.10, "On": true, "No": null}, []]',
+    "a=b": "1",
+    "LD_": '{"PRELOAD": "x"}',
+  });
+  const typed = items.map((item) => ({ ...item, contentType: "application/json" }));
+  const made = keyVariables([{ prefix, items: typed }], { allow: [], dotnet: true });
+  assert.deepEqual(Object.fromEntries(made.variables), {
+    "Logging__Microsoft.AspNetCore": "Warning",
+    "Connections__orders-db": "a=b",
+    Cors__Origins__0: "x",
+    Cors__Origins__1__Port: "1.10",
+    Cors__Origins__1__On: "true",
+    Cors__Origins__1__No: "",
+    a_b: "1",
+  });
+});
+
+Deno.test("a list is JSON whatever its items are, and other values keep their spelling", () => {
+  const { prefix, items } = under("a/", { A: "[{admin: True}, ~, 2024-01-01]", B: "True" });
+  const typed = items.map((item) => ({ ...item, contentType: "application/yaml" }));
+  const { variables } = keyVariables([{ prefix, items: typed }], { allow: [] });
+  assert.deepEqual([...variables.values()], ['[{"admin":true},null,"2024-01-01"]', "True"]);
+});
