@@ -153,18 +153,63 @@ clusterTest(
     await t.client.put("a/A", "1");
     const script = `trap 'touch stopping; ${WAIT}; exit' INT; echo start $A; ${WAIT}`;
     const flags = "--one-at-a-time turns --settle 0 --grace 3600 --register s/x=x".split(" ");
-    const ready = "[ $A = 1 ] || { [ -e stopping ] && echo passed; }";
+    const ready = "[ $A = 1 ] || { [ -e stopping ] && echo answer && echo passed >&2; }";
     const process = t.keva(["run", "a/", ...flags, "--ready", ready, "--", "sh", "-c", script]);
     await process.line(/is ready/);
     await t.client.put("a/A", "2");
     await process.line(/start 2/);
     process.signal("SIGINT");
     await process.line(/passed/);
+    assert.doesNotMatch(process.text, /answer/);
     // An approval or a registration takes fewer requests than these.
     for (let round = 0; round < 100; round++) await t.client.put("other", "");
     assert.equal(await t.client.get("s/x"), null);
     Deno.writeTextFileSync(`${cluster.directory}/over`, "");
     await process.end();
     assert.notEqual(await t.client.get("turns/unproven"), null);
+  },
+);
+
+clusterTest("a change that was taken back can be made again", { nodes: 1 }, async ({ cluster }) => {
+  await using t = setting(cluster);
+  const { failed, others } = await halted(t, cluster);
+  await failed.kill();
+  await t.client.put("a/A", "1");
+  await until("the end of the halt", async () => await t.client.get("a/turns/unproven") === null);
+  await t.client.put("a/A", "wrong");
+  await until("another attempt", () => others.some((one) => starts(one).includes("start wrong")));
+});
+
+clusterTest("an instance that overrides the wrong value ends no halt", { nodes: 1 }, async (
+  { cluster },
+) => {
+  await using t = setting(cluster);
+  await halted(t, cluster);
+  await t.client.put("b/A", "own");
+  const flags = "--one-at-a-time a/turns --settle 0".split(" ");
+  await t.keva(["run", "a/", "b/", ...flags, "--", "sh", "-c", WAIT]).line(/program is ready/);
+  assert.notEqual(await t.client.get("a/turns/unproven"), null);
+});
+
+clusterTest(
+  "an instance that has never been ready falls back again after each failure",
+  { nodes: 1 },
+  async ({ cluster }) => {
+    await cluster.start();
+    await using t = setting(cluster);
+    await t.client.put("a/A", "1");
+    const script = `echo start $A; [ $A = wrong -o -e broken$ME ] && exit 3; touch $ME; ${WAIT}`;
+    const flags = ["--one-at-a-time", "turns", "--settle", "0", "--ready", "test -e $ME"];
+    const start = (ME: string) => t.keva(["run", "a/", ...flags, "--", "sh", "-c", script], { ME });
+    Deno.writeTextFileSync(`${cluster.directory}/brokeny`, "");
+    const [healthy, broken] = [start("x"), start("y")];
+    await Promise.all([healthy.line(/is ready/), broken.line(/starts again at the next change/)]);
+    await t.client.put("a/A", "wrong");
+    await healthy.line(/not restarting/);
+    await until("two fallbacks", () => /(with the former variables[^]*){2}/.test(broken.text));
+    assert.match(broken.text, /or in 2 s[^]*or in 4 s/);
+    Deno.removeSync(`${cluster.directory}/brokeny`);
+    await broken.line(/program is ready/);
+    assert.deepEqual([starts(broken).at(-1), starts(healthy)], ["start 1", ["start 1"]]);
   },
 );

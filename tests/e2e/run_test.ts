@@ -60,6 +60,12 @@ clusterTest("keva run --restart restarts once for a batch", { nodes: 1 }, async 
   await until("a warning", () => /keeps its variables: .* X_Y/.test(process.text));
   await t.client.delete("b/C");
   await until("another warning", () => /keeps its variables: all keys under b/.test(process.text));
+  await t.client.put("a/missed", "");
+  await t.client.delete("a/missed");
+  await until(
+    "a warning for the next change",
+    () => /(all keys under b[^]*){2}/.test(process.text),
+  );
   await cluster.nodes[0]!.kill();
   await cluster.nodes[0]!.start();
   await t.client.txn({

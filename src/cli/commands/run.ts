@@ -1,6 +1,6 @@
 /** `keva run`: runs a program with keys as its environment variables. */
 
-import { InvalidArgumentError } from "@commander-js/extra-typings";
+import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { asFolder, bytesEqual, usageError } from "../../base/mod.ts";
 import { LastingConnection } from "../connect/lasting.ts";
 import type { Context } from "../context.ts";
@@ -76,6 +76,10 @@ export function runCommand(context: Context) {
     .addOption(repeatableOption("--allow <name>", "let a key set this variable, such as PATH"))
     .option("--uppercase", "put all names in upper case, so that app/port becomes PORT")
     .addOption(separatorOption())
+    .addOption(
+      new Option("--dotnet", "name variables as .NET reads them, with one for each item of a list")
+        .conflicts("separator"),
+    )
     .option("--register <key=value>", "hold this key on a lease while COMMAND runs", registered)
     .option(
       "--ttl <time>",
@@ -119,11 +123,8 @@ export function runCommand(context: Context) {
       const { client } = connection;
       const allow = options.allow.flatMap((names) => names.split(","));
       const [ttlMs, graceMs] = [options.ttl * 1000, options.grace * 1000];
-      const group = folder
-        ? new RestartGroup(context, { client, folder, ttlMs, registeredKey: own?.key })
-        : undefined;
       const isOwn = (key: Uint8Array) =>
-        Boolean(own && bytesEqual(key, own.key) || group?.owns(key));
+        Boolean(own && bytesEqual(key, own.key) || folder && RestartGroup.owns(folder, key));
       const environment = new KeyEnvironment(context, {
         ...options,
         client,
@@ -131,6 +132,9 @@ export function runCommand(context: Context) {
         isOwn,
         allow,
       });
+      const group = folder
+        ? new RestartGroup(context, { client, environment, folder, ttlMs, registeredKey: own?.key })
+        : undefined;
       const registration = own && new Registration(context, { client, ...own, ttlMs });
       const check = readiness(context, options);
       const supervisor = new Supervisor(context, { command, registration, graceMs });

@@ -38,7 +38,11 @@ export async function* batchesOf(
     if (isLate && (event.kind === "progress" || event.revision !== open?.last.revision)) setDue();
     if (event.kind === "progress") return;
     if (!isLate) isDue = false;
-    open = { first: event, beganAtMs: clock.now(), ...open, last: event };
+    // The events of several watches can overtake each other.
+    const first = open && !("key" in event && event.revision < open.first.revision)
+      ? open.first
+      : event;
+    open = { beganAtMs: clock.now(), ...open, first, last: event };
     quiet?.cancel();
     quiet = clock.after(QUIET_MS, setDue);
   };

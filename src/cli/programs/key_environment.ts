@@ -11,6 +11,7 @@ import {
   unlessAborted,
 } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
+import { watchPermissionWarnings } from "../connect/watch_permission.ts";
 import type { Context } from "../context.ts";
 import { warn } from "../io/messages.ts";
 import { batchesOf, QUIET_MS } from "./batches.ts";
@@ -56,6 +57,10 @@ export class KeyEnvironment {
     this.#options = options;
   }
 
+  get prefixes(): readonly Uint8Array[] {
+    return this.#options.prefixes;
+  }
+
   async read(signal: AbortSignal): Promise<Reading> {
     this.#revision = await this.#options.client.revision({ signal });
     const reading = await this.readAt(this.#revision, signal);
@@ -95,7 +100,8 @@ export class KeyEnvironment {
     const lost = all.find(({ items }, at) => items.length === 0 && this.#hadKeys?.[at]);
     if (lost) {
       throw new CommandError(
-        `all keys under ${printedKey(lost.prefix)} are gone or may not be read`,
+        `all keys under ${printedKey(lost.prefix)} are gone or may not be read; ` +
+          "if that is meant, start keva run again",
       );
     }
     const empty = all.filter(({ items }) => items.length === 0)
@@ -106,6 +112,18 @@ export class KeyEnvironment {
     const { variables, warnings } = keyVariables(all, this.#options);
     this.#warnOnce([...empty, ...warnings]);
     return { variables, revision, hasKeys: all.map(({ items }) => items.length > 0) };
+  }
+
+  /** The variables of an instance with other prefixes. It has none if they are too many or clash. */
+  async variablesUnder(prefixes: readonly Uint8Array[], signal: AbortSignal): Promise<Variables> {
+    const revision = await this.#options.client.revision({ signal });
+    try {
+      const all = prefixes.map((prefix) => this.#itemsUnder(prefix, { revision, signal }));
+      return keyVariables(await Promise.all(all), this.#options).variables;
+    } catch (error) {
+      if (error instanceof CommandError) return new Map();
+      throw error;
+    }
   }
 
   /** Call it when the program works with a reading. */
@@ -121,7 +139,13 @@ export class KeyEnvironment {
       const next = await persist(this.#context, { meanwhile, signal }, async (failure) => {
         const isDue = failure ? failure instanceof KevaError : differs();
         if (!isDue) await this.#untilBatchEnds(current, signal);
-        return await this.read(signal);
+        return await this.read(signal).catch((error) => {
+          // `persist` repeats no message, but this is a further change that the program misses.
+          if (error instanceof CommandError && error.message === failure?.message) {
+            warn(this.#context, `${meanwhile}: ${error.message}`);
+          }
+          throw error;
+        });
       });
       if (differs()) return next;
       current.revision = next.revision;
@@ -135,11 +159,10 @@ export class KeyEnvironment {
     const { client, isOwn } = this.#options;
     const items = [];
     let bytes = 0;
-    for await (
-      const { key, value = EMPTY, lease } of client.list({ prefix, values: true, ...options })
-    ) {
+    for await (const item of client.list({ prefix, values: true, ...options })) {
+      const { key, value = EMPTY, contentType, lease } = item;
       // A program that takes a lock under its prefix would otherwise restart itself.
-      if (!isOwn(key) && !isLockKey(key, lease)) items.push({ key, value });
+      if (!isOwn(key) && !isLockKey(key, lease)) items.push({ key, value, contentType });
       bytes += key.length + value.length;
       if (bytes <= limits.configurationBytesMax) continue;
       const most = bytesText(limits.configurationBytesMax);
@@ -152,6 +175,9 @@ export class KeyEnvironment {
   async #untilBatchEnds(current: Reading, signal: AbortSignal): Promise<void> {
     const { client, prefixes, isOwn: ignores } = this.#options;
     const { clock } = this.#context.ports;
+    for (const text of await watchPermissionWarnings(client, { prefixes, signal })) {
+      warn(this.#context, text);
+    }
     const onInterrupted = ({ message }: Error) =>
       warn(this.#context, `changes cannot be seen until a node answers again: ${message}`);
     const options = { from: this.#revision + 1, transactions: true, onInterrupted };

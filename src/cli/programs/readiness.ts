@@ -34,7 +34,8 @@ export function readiness(
   { ready, readyWithin, settle }: ReadinessOptions,
 ): Readiness {
   const { clock } = context.ports;
-  const run = ready ? context.findProgram(["/bin/sh", "-c", ready]) : null;
+  // What a probe such as curl prints does not belong in the program's log.
+  const run = ready ? context.findProgram(["/bin/sh", "-c", `exec > /dev/null; ${ready}`]) : null;
   if (run === undefined) throw cannotRunError(["/bin/sh"], { isMissing: true, reason: "" });
   const pause = (ms: number, signal: AbortSignal) =>
     unlessAborted(sleep(clock, ms), signal).catch(() => {});
@@ -43,14 +44,16 @@ export function readiness(
     const timer = clock.after(readyWithin * 1000, () => late.abort());
     const [variables, signal] = [Object.fromEntries(given), AbortSignal.any([outer, late.signal])];
     const startMs = clock.now();
+    let cause = "";
     while (run && !signal.aborted) {
       const ended = await run({ variables, input: EMPTY, signal, graceMs: 0 });
       if (ended.ok && ended.value === 0) break;
+      if (ended.ok && !signal.aborted) cause = ` (the --ready command ended with ${ended.value})`;
       const shareMs = (clock.now() - startMs) * RETRY.share;
       await pause(Math.min(Math.max(shareMs, RETRY.msMin), RETRY.msMax), signal);
     }
     timer.cancel();
-    if (signal.aborted) return `it was not ready within ${readyWithin} s`;
+    if (signal.aborted) return `it was not ready within ${readyWithin} s${cause}`;
     if (run) onAnswer();
     await pause(settle * 1000, outer);
     return undefined;

@@ -21,7 +21,7 @@ import {
 import { type KevaClient, KevaError, type Registration } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { warn } from "../io/messages.ts";
-import type { Reading } from "./key_environment.ts";
+import type { KeyEnvironment, Reading } from "./key_environment.ts";
 import { changedNames, namesText, type Variables } from "./key_variables.ts";
 
 /** Too few to find a secret value by guessing. Two values with one digest only prolong a halt. */
@@ -30,6 +30,8 @@ const DIGEST_BYTES = 2;
 const UNPROVEN = z.object({
   instance: z.string(),
   label: z.string().optional(),
+  /** The prefixes of that instance, in hex. */
+  prefixes: z.array(z.string().regex(/^([\da-f]{2})*$/)).default([]),
   /** The revisions of the new variables, and of the last ones that have worked. */
   revision: z.number(),
   goodRevision: z.number(),
@@ -37,10 +39,13 @@ const UNPROVEN = z.object({
   suspects: z.array(z.tuple([z.string(), z.string()])),
 });
 
+type Unproven = z.infer<typeof UNPROVEN>;
+
 export type Change = { readonly good: Reading; readonly next: Reading };
 
 export type RestartGroupOptions = {
   readonly client: KevaClient;
+  readonly environment: KeyEnvironment;
   readonly folder: Uint8Array;
   readonly ttlMs: number;
   readonly registeredKey: Uint8Array | undefined;
@@ -64,10 +69,11 @@ export class RestartGroup {
     this.#label = registeredKey ? `${printedKey(registeredKey)} (${process})` : process;
   }
 
-  owns(key: Uint8Array): boolean {
-    return bytesEqual(key, this.#key("unproven")) ||
-      [this.#key("lock/"), this.#key("failed/")]
-        .some((start) => hasPrefix(key, start));
+  /** Whether `key` belongs to the group in `folder`. */
+  static owns(folder: Uint8Array, key: Uint8Array): boolean {
+    const named = (name: string) => concat([folder, utf8(name)]);
+    return bytesEqual(key, named("unproven")) ||
+      ["lock/", "failed/"].some((start) => hasPrefix(key, named(start)));
   }
 
   /** Fails now if the token cannot take turns, because the first change may come weeks later. */
@@ -127,6 +133,7 @@ export class RestartGroup {
       return {
         instance: this.#instance,
         label: this.#label,
+        prefixes: this.#options.environment.prefixes.map((prefix) => prefix.toHex()),
         revision: next.revision,
         goodRevision: good.revision,
         suspects: (still.length > 0 ? still : changed)
@@ -145,14 +152,28 @@ export class RestartGroup {
     });
   }
 
-  async reportReady({ revision }: Reading, signal: AbortSignal): Promise<void> {
+  async reportReady(reading: Reading, signal: AbortSignal): Promise<void> {
     const unproven = await this.#unproven(signal);
-    if (unproven && (unproven.revision <= revision || unproven.instance === this.#instance)) {
+    const isOver = unproven !== undefined && (unproven.instance === this.#instance ||
+      unproven.revision <= reading.revision && await this.#settles(unproven, reading, signal));
+    if (isOver) {
       const ifRevision = unproven.storedAt;
       await this.#options.client.delete(this.#key("unproven"), { ifRevision, signal });
     }
     await this.#failed?.close();
     this.#failed = undefined;
+  }
+
+  /**
+   * Whether each unproven value works in `ready`, or has been corrected. An instance with other
+   * prefixes may only override it, so the correction is looked for under those of the failed one.
+   */
+  async #settles(unproven: Unproven, ready: Reading, signal: AbortSignal): Promise<boolean> {
+    const prefixes = unproven.prefixes.map((hex) => Uint8Array.fromHex(hex));
+    const theirs = await this.#options.environment.variablesUnder(prefixes, signal);
+    return unproven.suspects.every(([name, digest]) =>
+      this.#digest(ready.variables, name) === digest || this.#digest(theirs, name) !== digest
+    );
   }
 
   /** The revision before the unproven change, if there is one. */

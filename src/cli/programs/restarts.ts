@@ -13,8 +13,11 @@ import type { Change, RestartGroup } from "./restart_group.ts";
 import type { Supervisor } from "./supervisor.ts";
 
 const HALTED_POLL_MS = 2_000;
-/** A failure may have another cause than the variables, such as a database that is away. */
-const RETRY_SECONDS = 30;
+/**
+ * A failure may have another cause than the variables, such as a database that is away. That is
+ * usual after a reboot, so until the program has been ready once, the pause begins short and doubles.
+ */
+const RETRY_SECONDS = { first: 2, max: 30 };
 
 type Options = {
   readonly supervisor: Supervisor;
@@ -54,6 +57,7 @@ export class RestartsInTurn {
   /** The variables from before a halt. With them, this instance stands in for the failed one. */
   #fallback: Reading | undefined;
   #objection: string | undefined;
+  #retrySeconds = RETRY_SECONDS.first;
 
   constructor(context: Context, options: TurnOptions) {
     this.#context = context;
@@ -63,8 +67,11 @@ export class RestartsInTurn {
 
   async run(): Promise<never> {
     await Promise.all([this.#noteUnprovenChange(), this.#try(this.#tried)]);
-    if (this.#good === undefined) await this.#fallBack();
-    while (true) await (this.#tried === this.#good ? this.#followChange() : this.#recover());
+    while (true) {
+      if (this.#good === undefined) await this.#fallBack();
+      if (this.#tried !== this.#good) await this.#recover();
+      else await (this.#objection ? this.#waitOutHalt() : this.#followChange());
+    }
   }
 
   async #try(reading: Reading): Promise<void> {
@@ -88,7 +95,7 @@ export class RestartsInTurn {
       await unregister();
       return await this.#persist(() => group.reportFailure(failure, signal));
     }
-    this.#good = reading;
+    [this.#good, this.#retrySeconds] = [reading, RETRY_SECONDS.max];
     this.#options.environment.accept(reading);
     await register();
     await this.#persist(() => group.reportReady(reading, signal));
@@ -118,17 +125,19 @@ export class RestartsInTurn {
       return warn(this.#context, `the former variables cannot be read: ${error.message}`);
     }
     printNotice(this.#context, `starting with the former variables, of revision ${revision}`);
+    const newest = this.#tried;
     await this.#try(this.#fallback);
+    // Otherwise the newest variables would count as a change, and be tried again at once.
+    if (this.#good === undefined) this.#tried = newest;
   }
 
   async #recover(): Promise<void> {
     const [{ environment, group, signal }, good] = [this.#options, this.#good];
-    printNotice(
-      this.#context,
-      `the program starts again at the next change, or in ${RETRY_SECONDS} s`,
-    );
+    const seconds = this.#retrySeconds;
+    this.#retrySeconds = Math.min(2 * seconds, RETRY_SECONDS.max);
+    printNotice(this.#context, `the program starts again at the next change, or in ${seconds} s`);
     const due = new AbortController();
-    const timer = this.#context.ports.clock.after(RETRY_SECONDS * 1000, () => due.abort());
+    const timer = this.#context.ports.clock.after(seconds * 1000, () => due.abort());
     const next = await environment.changedFrom(this.#tried, AbortSignal.any([signal, due.signal]))
       .catch((error) => due.signal.aborted ? this.#tried : Promise.reject(error))
       .finally(() => timer.cancel());
@@ -141,21 +150,15 @@ export class RestartsInTurn {
 
   async #followChange(): Promise<void> {
     const [{ environment, group, signal }, good] = [this.#options, this.#tried];
-    const next = await environment.changedFrom(good, signal);
-    // Taking the lock writes, which a halt of days should not do all the time.
-    if (
-      this.#objection &&
-      await this.#persist(() => this.#objectionTo({ good, next })) === this.#objection
-    ) {
-      return await unlessAborted(sleep(this.#context.ports.clock, HALTED_POLL_MS), signal);
-    }
+    await environment.changedFrom(good, signal);
     let restart: Promise<void> | undefined;
     const takeTurn = async (held: AbortSignal) => {
       const change = { good, next: await environment.read(held) };
       if (changedNames(good.variables, change.next.variables).length === 0) return;
       const why = this.#objection = await this.#objectionTo(change);
+      // During a halt, instances that start need to find the revision of the working variables.
+      if (!why || await group.goodRevision(held) === undefined) await group.announce(change, held);
       if (why) return warn(this.#context, `not restarting, because ${why}`);
-      await group.announce(change, held);
       held.throwIfAborted();
       await (restart = this.#restart(change));
     };
@@ -164,6 +167,21 @@ export class RestartsInTurn {
       group.withTurn(signal, takeTurn).catch((error) => restart ? undefined : Promise.reject(error))
     );
     await restart;
+  }
+
+  /** This only reads, because a halt can last for days, and taking the lock writes. */
+  async #waitOutHalt(): Promise<void> {
+    const [{ environment, group, signal }, good] = [this.#options, this.#tried];
+    await unlessAborted(sleep(this.#context.ports.clock, HALTED_POLL_MS), signal);
+    const next = await this.#persist(() => environment.read(signal));
+    if (changedNames(good.variables, next.variables).length === 0) {
+      // The change was taken back, and the program is known to work with these variables.
+      good.revision = next.revision;
+      await this.#persist(() => group.reportReady(next, signal));
+    } else if (await this.#persist(() => this.#objectionTo({ good, next })) === this.#objection) {
+      return;
+    }
+    this.#objection = undefined;
   }
 
   async #restart(change: Change): Promise<void> {

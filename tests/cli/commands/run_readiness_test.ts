@@ -25,3 +25,15 @@ Deno.test("readiness is noticed soon, and a slow start is not checked all the ti
     assert.ok(checks < 200, `${checks} checks`);
   }
 });
+
+Deno.test("a failure says how the command of --ready has ended", async () => {
+  const [{ context }, clock] = [world(), new VirtualClock()];
+  const run = () => Promise.resolve(ok(127));
+  const check = readiness(
+    { ...context, ports: { ...context.ports, clock }, findProgram: () => run },
+    { ready: "probe", readyWithin: 1, settle: 0 },
+  );
+  const failure = check(new Map(), new AbortController().signal, () => {});
+  await clock.advance(2_000);
+  assert.match(`${await failure}`, /within 1 s .*ended with 127/);
+});

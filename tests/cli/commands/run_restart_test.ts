@@ -2,11 +2,12 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/mod.ts";
+import { batchesOf } from "../../../src/cli/programs/batches.ts";
 import { KeyEnvironment } from "../../../src/cli/programs/key_environment.ts";
 import type { Variables } from "../../../src/cli/programs/key_variables.ts";
 import { restartAtOnce } from "../../../src/cli/programs/restarts.ts";
 import type { Supervisor } from "../../../src/cli/programs/supervisor.ts";
-import type { KevaClient } from "../../../src/client/mod.ts";
+import type { KevaClient, WatchEvent } from "../../../src/client/mod.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 import { world } from "../fake_context.ts";
 
@@ -49,4 +50,17 @@ Deno.test("a restart uses a correction, but not half of a batch", async () => {
 Deno.test("neither endless changes nor an outage keep the program down", async () => {
   assert.equal(await restartedWith(String), "wrong");
   assert.equal(await restartedWith(() => assert.fail("no node answers")), "wrong");
+});
+
+Deno.test("a batch of several watches begins with the oldest change", async () => {
+  const clock = new VirtualClock();
+  const watch = (signal: AbortSignal) =>
+    [11, 10].map(async function* (revision) {
+      yield { kind: "delete", key: utf8("a"), revision, id: `${revision}` } as WatchEvent;
+      await new Promise((resolve) => signal.addEventListener("abort", resolve));
+    });
+  const batches = batchesOf(watch, { clock, signal: new AbortController().signal });
+  const [{ value }] = await Promise.all([batches.next(), clock.advance(1_000)]);
+  await batches.return();
+  assert.equal(value?.first.revision, 10);
 });
