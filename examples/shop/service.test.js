@@ -37,4 +37,4 @@ test("the shop counts visitors, follows its configuration, and signs off", async
     service.kill("SIGKILL");
     await cluster.close();
   }
-});
+}, 60_000); // Jest and Bun would allow only five seconds, which a busy machine may need for the start.
