@@ -20,6 +20,11 @@ export function dotnetVariables(entry: Entry): Pick<Entry, "name" | "value">[] {
   return variables;
 }
 
+/** The same text for all names of keys and variables that .NET takes for one setting. */
+export function dotnetId(name: string): string {
+  return name.replace(/[/:]/g, "__").toUpperCase();
+}
+
 /** Numbers keep their digits. For null, an empty variable comes closest. */
 function asText(_: string, value: unknown, context?: { source?: string }): unknown {
   if (value === null) return "";

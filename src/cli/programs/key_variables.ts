@@ -1,7 +1,15 @@
 /** Turns keys into the environment variables of a program. */
 
-import { bytesText, CommandError, fromUtf8, listText, printedKey, utf8 } from "../../base/mod.ts";
-import { dotnetVariables } from "../formats/dotnet.ts";
+import {
+  bytesText,
+  CommandError,
+  fromUtf8,
+  listText,
+  printableText,
+  printedKey,
+  utf8,
+} from "../../base/mod.ts";
+import { dotnetId, dotnetVariables } from "../formats/dotnet.ts";
 import { variableValue } from "../formats/kept_type.ts";
 import { variableName } from "../formats/variable_name.ts";
 
@@ -50,8 +58,13 @@ export type PrefixItems = {
 
 type Item = { readonly key: Uint8Array; readonly value: Uint8Array; readonly contentType?: string };
 
-/** `isExact` says that its key is spelled like its name. */
-type Candidate = Pick<Item, "key" | "value"> & { readonly name: string; readonly isExact: boolean };
+type Candidate = Pick<Item, "key" | "value"> & {
+  readonly name: string;
+  /** Whether the key is spelled like the name. */
+  readonly isExact: boolean;
+  /** Whether it is one of several variables of a list or object. */
+  readonly isPart: boolean;
+};
 
 export type VariableOptions = {
   /** The unsafe variables that keys may set. */
@@ -75,17 +88,24 @@ export function keyVariables(
   prefixes: readonly PrefixItems[],
   options: VariableOptions,
 ): KeyVariables {
-  const variables = new Map<string, string>();
+  const chosen = new Map<string, { name: string; text: string; setting: string }>();
+  const idOf = (name: string) => options.dotnet ? dotnetId(name) : name;
   const warnings: string[] = [];
   let bytes = 0;
   for (const { prefix, items } of prefixes) {
+    const settingOf = (key: Uint8Array) => idOf(spelling(key, prefix));
+    // A list replaces that of an earlier prefix as a whole, even if it is shorter.
+    const settings = new Set(options.dotnet ? items.map(({ key }) => settingOf(key)) : []);
+    for (const [id, { setting }] of chosen) if (settings.has(setting)) chosen.delete(id);
     const taken = new Map<string, Candidate>();
     const candidates = items.flatMap((item) => candidatesOf(item, prefix, options));
     for (const candidate of candidates.sort((a, b) => Number(b.isExact) - Number(a.isExact))) {
-      const { key, name, value } = candidate;
-      const [text, other] = [fromUtf8(value), taken.get(name)];
+      const { key, name, value, isPart } = candidate;
+      const [text, other] = [fromUtf8(value), taken.get(idOf(name))];
       const leaveOut = (reason: string) =>
-        warnings.push(`${printedKey(key)} is left out: ${reason}`);
+        warnings.push(
+          `${isPart ? `${printableText(name)} of ` : ""}${printedKey(key)} is left out: ${reason}`,
+        );
       if (name === "") leaveOut("it is the prefix itself, and has no name");
       else if (other?.isExact) {
         leaveOut(`${printedKey(other.key)} overrides it; delete one of them`);
@@ -98,15 +118,20 @@ export function keyVariables(
         const both = `${printedKey(other.key)} and ${printedKey(key)}`;
         throw new CommandError(`${both} both become the variable ${name}; delete one of them`);
       } else {
-        taken.set(name, candidate);
-        variables.set(name, text.value);
+        taken.set(idOf(name), candidate);
+        chosen.set(idOf(name), { name, text: text.value, setting: settingOf(key) });
       }
     }
   }
+  const variables = new Map(chosen.values().map(({ name, text }) => [name, text]));
   for (const [name, text] of variables) bytes += name.length + utf8(text).length + OVERHEAD_BYTES;
   if (bytes <= ENVIRONMENT_BYTES_MAX) return { variables, warnings };
   const most = bytesText(ENVIRONMENT_BYTES_MAX);
   throw new CommandError(`the variables would take more than ${most}; name a longer prefix`);
+}
+
+function spelling(key: Uint8Array, prefix: Uint8Array): string {
+  return new TextDecoder().decode(key.subarray(prefix.length));
 }
 
 function candidatesOf(
@@ -114,13 +139,13 @@ function candidatesOf(
   prefix: Uint8Array,
   { uppercase, separator, dotnet }: VariableOptions,
 ): Candidate[] {
-  const spelled = new TextDecoder().decode(key.subarray(prefix.length));
+  const spelled = spelling(key, prefix);
   const variables = dotnet
     ? dotnetVariables({ name: spelled, value, contentType })
     : [{ name: variableName(spelled, separator), value: variableValue({ value, contentType }) }];
   return variables.map(({ name: given, value }) => {
     const name = uppercase ? given.toUpperCase() : given;
-    return { key, value, name, isExact: name === spelled };
+    return { key, value, name, isExact: name === spelled, isPart: variables.length > 1 };
   });
 }
 

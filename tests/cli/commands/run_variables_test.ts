@@ -89,3 +89,19 @@ Deno.test("a list is JSON whatever its items are, and other values keep their sp
   const { variables } = keyVariables([{ prefix, items: typed }], { allow: [] });
   assert.deepEqual([...variables.values()], ['[{"admin":true},null,"2024-01-01"]', "True"]);
 });
+
+Deno.test("for .NET, a later prefix replaces whole lists, and names in any letter case", () => {
+  const prefixes = [
+    under("a/", { "Log/Level": '"Info"', Hosts: '["a", "b"]', Users: '["a"]', Port: "1" }),
+    under("b/", { LOG__LEVEL: '"Error"', hosts: '["c"]', Users: "[]" }),
+  ].map(({ prefix, items }) => ({
+    prefix,
+    items: items.map((item) => ({ ...item, contentType: "application/json" })),
+  }));
+  const { variables } = keyVariables(prefixes, { allow: [], dotnet: true });
+  assert.deepEqual(Object.fromEntries(variables), {
+    Port: "1",
+    LOG__LEVEL: "Error",
+    hosts__0: "c",
+  });
+});
