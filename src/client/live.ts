@@ -16,11 +16,12 @@ import {
   followTransactions,
   type KeyChange,
 } from "./transactions.ts";
-import type { CallOptions, KeyCalls, Live, LiveOptions } from "./types.ts";
+import type { CallOptions, KeyCalls, Listed, ListOptions, Live, LiveOptions } from "./types.ts";
 import { settingOf } from "./values.ts";
 import { typeNameOf } from "./key_target.ts";
 
 type Client = FollowingClient & KeyCalls & {
+  list(options: ListOptions): AsyncGenerator<Listed, void, void>;
   mayWatch(prefix: Uint8Array, options: CallOptions): Promise<boolean>;
 };
 type Options<T> = LiveOptions<T> & {
@@ -98,7 +99,7 @@ export class LiveValue<T> implements Live<T> {
 
   async #apply({ revision, isAll, changes }: Batch): Promise<void> {
     if (isAll) {
-      if (changes.length === 0) await this.#checkEmpty();
+      if (changes.length === 0) await this.#checkEmpty(revision);
       this.#tree = new NameTree(isEmptyObject);
       this.#broken.clear();
     }
@@ -156,10 +157,15 @@ export class LiveValue<T> implements Live<T> {
   }
 
   /** A node hides the keys that may not be watched, so no keys can mean a missing permission. */
-  async #checkEmpty(): Promise<void> {
+  async #checkEmpty(revision: number): Promise<void> {
     const [{ name }, { signal }] = [this.#options, this.#ended];
-    if (this.#prefix.length > 0) await this.#client.get(this.#prefix, { signal });
-    if (!await this.#client.mayWatch(this.#prefix, { signal })) {
+    const [client, prefix] = [this.#client, this.#prefix];
+    const own = prefix.length > 0 ? await client.get(prefix, { signal }) : null;
+    // An older node cannot tell permissions, but a key that the watch has left out shows the lack.
+    const item = this.#options.isKey
+      ? own
+      : (await client.list({ prefix, limit: 1, signal }).next()).value;
+    if ((item && item.revision <= revision) || !await client.mayWatch(prefix, { signal })) {
       throw new KevaError({
         code: "forbidden",
         status: 403,
