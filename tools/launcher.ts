@@ -102,7 +102,9 @@ case " $* " in *" -- "*)
   export _KEVA_DROPPED="$(
     { LC_ALL=C command -p grep -azv '^[A-Za-z_][A-Za-z0-9_]*=' "/proc/$$/environ" |
       command -p base64; } 2> /dev/null
-  )" ;;
+  )"
+  # Linux starts no program with a longer variable.
+  [ "\${#_KEVA_DROPPED}" -lt 130000 ] || unset _KEVA_DROPPED ;;
 esac
 export DENO_DIR="$keva_library/cache"
 ${variables.join("\n")}

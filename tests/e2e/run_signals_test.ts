@@ -264,6 +264,8 @@ runTest("a program gets variables whose names no shell takes", [], async (t) => 
   assert.match(process.text, /^log\.level=a=b\nc$/m);
   assert.match(process.text, /^my-name=$/m);
   assert.doesNotMatch(process.text, /DROPPED/);
+  const long = { "a.b": "x".repeat(60_000), "a.c": "x".repeat(60_000) };
+  assert.equal((await t.keva(["run", "a/", "--", "true"], long).end()).code, 0);
 });
 
 runTest(
