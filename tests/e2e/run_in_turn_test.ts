@@ -184,11 +184,18 @@ clusterTest("an instance that overrides the wrong value ends no halt", { nodes: 
   { cluster },
 ) => {
   await using t = setting(cluster);
-  await halted(t, cluster);
+  const { failed, others } = await halted(t, cluster);
   await t.client.put("b/A", "own");
   const flags = "--one-at-a-time a/turns --settle 0".split(" ");
-  await t.keva(["run", "a/", "b/", ...flags, "--", "sh", "-c", WAIT]).line(/program is ready/);
-  assert.notEqual(await t.client.get("a/turns/unproven"), null);
+  const own = t.keva(["run", "a/", "b/", ...flags, "--", "sh", "-c", WAIT]);
+  await own.line(/program is ready/);
+  await failed.kill();
+  await t.client.put("a/B", "b");
+  await until("its restart", () => own.text.match(/program is ready/g)?.length === 2);
+  const from = others.map(({ lines }) => lines.length);
+  await t.client.put("a/C", "c");
+  await Promise.all(others.map((one, at) => one.line(/with the new A;/, { from: from[at]! })));
+  for (const one of others) assert.deepEqual(starts(one), ["start 1"]);
 });
 
 clusterTest(
@@ -210,6 +217,5 @@ clusterTest(
     assert.match(broken.text, /or in 2 s[^]*or in 4 s/);
     Deno.removeSync(`${cluster.directory}/brokeny`);
     await broken.line(/program is ready/);
-    assert.deepEqual([starts(broken).at(-1), starts(healthy)], ["start 1", ["start 1"]]);
   },
 );

@@ -123,8 +123,11 @@ export function runCommand(context: Context) {
       const { client } = connection;
       const allow = options.allow.flatMap((names) => names.split(","));
       const [ttlMs, graceMs] = [options.ttl * 1000, options.grace * 1000];
+      const group = folder
+        ? new RestartGroup(context, { client, prefixes, folder, ttlMs, registeredKey: own?.key })
+        : undefined;
       const isOwn = (key: Uint8Array) =>
-        Boolean(own && bytesEqual(key, own.key) || folder && RestartGroup.owns(folder, key));
+        Boolean(own && bytesEqual(key, own.key) || group?.owns(key));
       const environment = new KeyEnvironment(context, {
         ...options,
         client,
@@ -132,9 +135,6 @@ export function runCommand(context: Context) {
         isOwn,
         allow,
       });
-      const group = folder
-        ? new RestartGroup(context, { client, environment, folder, ttlMs, registeredKey: own?.key })
-        : undefined;
       const registration = own && new Registration(context, { client, ...own, ttlMs });
       const check = readiness(context, options);
       const supervisor = new Supervisor(context, { command, registration, graceMs });

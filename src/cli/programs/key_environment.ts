@@ -57,10 +57,6 @@ export class KeyEnvironment {
     this.#options = options;
   }
 
-  get prefixes(): readonly Uint8Array[] {
-    return this.#options.prefixes;
-  }
-
   async read(signal: AbortSignal): Promise<Reading> {
     this.#revision = await this.#options.client.revision({ signal });
     const reading = await this.readAt(this.#revision, signal);
@@ -112,18 +108,6 @@ export class KeyEnvironment {
     const { variables, warnings } = keyVariables(all, this.#options);
     this.#warnOnce([...empty, ...warnings]);
     return { variables, revision, hasKeys: all.map(({ items }) => items.length > 0) };
-  }
-
-  /** The variables of an instance with other prefixes. It has none if they are too many or clash. */
-  async variablesUnder(prefixes: readonly Uint8Array[], signal: AbortSignal): Promise<Variables> {
-    const revision = await this.#options.client.revision({ signal });
-    try {
-      const all = prefixes.map((prefix) => this.#itemsUnder(prefix, { revision, signal }));
-      return keyVariables(await Promise.all(all), this.#options).variables;
-    } catch (error) {
-      if (error instanceof CommandError) return new Map();
-      throw error;
-    }
   }
 
   /** Call it when the program works with a reading. */

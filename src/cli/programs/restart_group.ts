@@ -3,7 +3,8 @@
  *
  * - `NAME/lock/` is the lock of the instance that restarts.
  * - `NAME/unproven` describes a change from before an instance stops for it until one is ready with
- *   it. It has no lease, so it halts the others also if that instance or its machine dies.
+ *   it. It has no lease, so it halts the others also if that instance or its machine dies. Instances
+ *   with other prefixes get other variables, so it has one record for each list of prefixes.
  * - `NAME/failed/` has a key on a lease for each instance that is down. These try further changes
  *   first, because they have nothing to lose.
  */
@@ -21,31 +22,36 @@ import {
 import { type KevaClient, KevaError, type Registration } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { warn } from "../io/messages.ts";
-import type { KeyEnvironment, Reading } from "./key_environment.ts";
+import type { Reading } from "./key_environment.ts";
 import { changedNames, namesText, type Variables } from "./key_variables.ts";
 
-/** Too few to find a secret value by guessing. Two values with one digest only prolong a halt. */
+/** Too few to find a secret value by guessing, but enough to tell a value from its correction. */
 const DIGEST_BYTES = 2;
 
-const UNPROVEN = z.object({
+/** Records of instances that never return would otherwise pile up. The oldest is dropped. */
+const RECORDS_MAX = 100;
+
+const UNPROVEN = z.array(z.object({
+  /** The prefixes of the instance, in hex. */
+  prefixes: z.string(),
   instance: z.string(),
-  label: z.string().optional(),
-  /** The prefixes of that instance, in hex. */
-  prefixes: z.array(z.string().regex(/^([\da-f]{2})*$/)).default([]),
+  label: z.string(),
+  /** False if the instance had to wait, and the record only serves those that fall back. */
+  isTried: z.boolean(),
   /** The revisions of the new variables, and of the last ones that have worked. */
   revision: z.number(),
   goodRevision: z.number(),
   /** The names of the changed variables, with digests of their new values. */
   suspects: z.array(z.tuple([z.string(), z.string()])),
-});
+}));
 
-type Unproven = z.infer<typeof UNPROVEN>;
+type Unproven = z.infer<typeof UNPROVEN>[number];
 
 export type Change = { readonly good: Reading; readonly next: Reading };
 
 export type RestartGroupOptions = {
   readonly client: KevaClient;
-  readonly environment: KeyEnvironment;
+  readonly prefixes: readonly Uint8Array[];
   readonly folder: Uint8Array;
   readonly ttlMs: number;
   readonly registeredKey: Uint8Array | undefined;
@@ -58,22 +64,23 @@ export class RestartGroup {
   readonly #instance: string;
   /** What an operator needs to find this instance. */
   readonly #label: string;
+  readonly #prefixes: string;
   #failed: Registration | undefined;
 
   constructor(context: Context, options: RestartGroupOptions) {
     this.#context = context;
     this.#options = options;
     this.#instance = `${context.hostname()}-${context.ports.random.bytes(4).toHex()}`;
+    this.#prefixes = options.prefixes.map((prefix) => prefix.toHex()).join();
     const process = `pid ${context.pid} on ${context.hostname()}`;
     const { registeredKey } = options;
     this.#label = registeredKey ? `${printedKey(registeredKey)} (${process})` : process;
   }
 
-  /** Whether `key` belongs to the group in `folder`. */
-  static owns(folder: Uint8Array, key: Uint8Array): boolean {
-    const named = (name: string) => concat([folder, utf8(name)]);
-    return bytesEqual(key, named("unproven")) ||
-      ["lock/", "failed/"].some((start) => hasPrefix(key, named(start)));
+  owns(key: Uint8Array): boolean {
+    return bytesEqual(key, this.#key("unproven")) ||
+      [this.#key("lock/"), this.#key("failed/")]
+        .some((start) => hasPrefix(key, start));
   }
 
   /** Fails now if the token cannot take turns, because the first change may come weeks later. */
@@ -111,35 +118,41 @@ export class RestartGroup {
     for await (const { text } of this.#options.client.list({ prefix, values: true, signal })) {
       return `${printableText(text())}; correct its variables`;
     }
-    const unproven = await this.#unproven(signal);
-    if (unproven === undefined || unproven.instance === this.#instance) return undefined;
-    const left = unproven.suspects.filter(([name, digest]) =>
-      this.#digest(next.variables, name) === digest &&
-      next.variables.get(name) !== good.variables.get(name)
-    ).map(([name]) => name);
-    if (left.length === 0 || (isDaring && left.length < unproven.suspects.length)) return undefined;
-    const other = printableText(unproven.label ?? unproven.instance);
-    return `${other} is not ready with the new ${namesText(left)}; if that stays so, ` +
-      `correct the change, or delete ${printedKey(this.#key("unproven"))} to go on`;
+    for (const { instance, label, isTried, suspects } of (await this.#unproven(signal)).records) {
+      if (!isTried || instance === this.#instance) continue;
+      const left = suspects.filter((one) => this.#has(next, one) && !this.#has(good, one));
+      if (left.length === 0 || (isDaring && left.length < suspects.length)) continue;
+      const names = namesText(left.map(([name]) => name));
+      return `${printableText(label)} is not ready with the new ${names}; if that stays so, ` +
+        `correct the change, or delete ${printedKey(this.#key("unproven"))} to go on`;
+    }
+    return undefined;
   }
 
-  async announce({ good, next }: Change, signal: AbortSignal): Promise<void> {
-    const changed = changedNames(good.variables, next.variables);
-    await this.#options.client.update(this.#key("unproven"), (value: unknown) => {
+  /** Records a change that this instance is about to try. */
+  announce(change: Change, signal: AbortSignal): Promise<void> {
+    return this.#change(signal, (records) => {
+      const record = this.#recordOf(change, { isTried: true });
       // What changes after a failure has not caused it.
-      const former = UNPROVEN.safeParse(value).data;
-      const earlier = new Map(former?.instance === this.#instance ? former.suspects : []);
-      const still = changed.filter((name) => earlier.has(name));
-      return {
-        instance: this.#instance,
-        label: this.#label,
-        prefixes: this.#options.environment.prefixes.map((prefix) => prefix.toHex()),
-        revision: next.revision,
-        goodRevision: good.revision,
-        suspects: (still.length > 0 ? still : changed)
-          .map((name) => [name, this.#digest(next.variables, name)]),
-      };
-    }, { signal });
+      const former = records.find(({ instance, isTried }) =>
+        isTried && instance === this.#instance
+      );
+      const earlier = new Map(former?.suspects);
+      const still = record.suspects.filter(([name]) => earlier.has(name));
+      const others = records.filter(({ prefixes }) => prefixes !== this.#prefixes);
+      return [...others, { ...record, ...still.length > 0 && { suspects: still } }];
+    });
+  }
+
+  /** Records a change for which this instance must wait, so that those that start can fall back. */
+  postpone(change: Change, signal: AbortSignal): Promise<void> {
+    return this.#change(
+      signal,
+      (records) =>
+        records.some((one) => this.#concerns(one, change.next))
+          ? records
+          : [...records, this.#recordOf(change, { isTried: false })],
+    );
   }
 
   async reportFailure(reason: string, signal: AbortSignal): Promise<void> {
@@ -152,42 +165,72 @@ export class RestartGroup {
     });
   }
 
-  async reportReady(reading: Reading, signal: AbortSignal): Promise<void> {
-    const unproven = await this.#unproven(signal);
-    const isOver = unproven !== undefined && (unproven.instance === this.#instance ||
-      unproven.revision <= reading.revision && await this.#settles(unproven, reading, signal));
-    if (isOver) {
-      const ifRevision = unproven.storedAt;
-      await this.#options.client.delete(this.#key("unproven"), { ifRevision, signal });
-    }
+  /** The values of `ready` are proven. Those that the same prefixes gave before are corrected. */
+  async reportReady(ready: Reading, signal: AbortSignal): Promise<void> {
+    await this.#change(signal, (records) =>
+      records.flatMap((record) => {
+        const { instance, prefixes, revision } = record;
+        const suspects = record.suspects.filter((one) => !this.#has(ready, one));
+        const isCorrected = prefixes === this.#prefixes && revision <= ready.revision;
+        if (instance === this.#instance || isCorrected || suspects.length === 0) return [];
+        return { ...record, suspects };
+      }));
     await this.#failed?.close();
     this.#failed = undefined;
   }
 
-  /**
-   * Whether each unproven value works in `ready`, or has been corrected. An instance with other
-   * prefixes may only override it, so the correction is looked for under those of the failed one.
-   */
-  async #settles(unproven: Unproven, ready: Reading, signal: AbortSignal): Promise<boolean> {
-    const prefixes = unproven.prefixes.map((hex) => Uint8Array.fromHex(hex));
-    const theirs = await this.#options.environment.variablesUnder(prefixes, signal);
-    return unproven.suspects.every(([name, digest]) =>
-      this.#digest(ready.variables, name) === digest || this.#digest(theirs, name) !== digest
-    );
+  /** The revision before the unproven changes that `reading` may contain, if there are any. */
+  async goodRevision(reading: Reading, signal: AbortSignal): Promise<number | undefined> {
+    const { records } = await this.#unproven(signal);
+    const revisions = records.filter((one) => this.#concerns(one, reading))
+      .map(({ goodRevision }) => goodRevision);
+    return revisions.length > 0 ? Math.min(...revisions) : undefined;
   }
 
-  /** The revision before the unproven change, if there is one. */
-  async goodRevision(signal: AbortSignal): Promise<number | undefined> {
-    return (await this.#unproven(signal))?.goodRevision;
+  #recordOf({ good, next }: Change, { isTried }: Pick<Unproven, "isTried">): Unproven {
+    return {
+      prefixes: this.#prefixes,
+      instance: this.#instance,
+      label: this.#label,
+      isTried,
+      revision: next.revision,
+      goodRevision: good.revision,
+      suspects: changedNames(good.variables, next.variables)
+        .map((name) => [name, this.#digest(next.variables, name)]),
+    };
   }
 
-  async #unproven(signal: AbortSignal) {
+  #concerns({ prefixes, suspects }: Unproven, reading: Reading): boolean {
+    return prefixes === this.#prefixes || suspects.some((one) => this.#has(reading, one));
+  }
+
+  #has({ variables }: Reading, [name, digest]: Unproven["suspects"][number]): boolean {
+    return this.#digest(variables, name) === digest;
+  }
+
+  async #unproven(signal: AbortSignal): Promise<{ records: Unproven[]; ifRevision: number }> {
     const key = this.#key("unproven");
     const item = await this.#options.client.get(key, { signal });
     try {
-      return item ? { ...UNPROVEN.parse(item.json()), storedAt: item.revision } : undefined;
+      return { records: item ? UNPROVEN.parse(item.json()) : [], ifRevision: item?.revision ?? 0 };
     } catch {
       throw new CommandError(`${printedKey(key)} is other data; give --one-at-a-time another name`);
+    }
+  }
+
+  /** Compare-and-swap of the records. Unlike `update`, it deletes the key with the last of them. */
+  async #change(signal: AbortSignal, change: (records: Unproven[]) => Unproven[]): Promise<void> {
+    const [{ client }, key] = [this.#options, this.#key("unproven")];
+    while (true) {
+      const { records, ifRevision } = await this.#unproven(signal);
+      const next = change(records).slice(-RECORDS_MAX);
+      if (JSON.stringify(next) === JSON.stringify(records)) return;
+      try {
+        if (next.length === 0) return void await client.delete(key, { ifRevision, signal });
+        return void await client.putJson(key, next, { ifRevision, signal });
+      } catch (error) {
+        if (!(error instanceof KevaError && error.code === "conditionFailed")) throw error;
+      }
     }
   }
 

@@ -47,6 +47,9 @@ type TurnOptions = Options & {
   readonly check: Readiness;
 };
 
+/** A change for which this instance has to wait, and the reason. */
+type Halt = Change & { readonly why: string };
+
 /** Only an instance that serves waits for its turn. One that is down starts whenever it can. */
 export class RestartsInTurn {
   readonly #context: Context;
@@ -56,7 +59,6 @@ export class RestartsInTurn {
   #good: Reading | undefined;
   /** The variables from before a halt. With them, this instance stands in for the failed one. */
   #fallback: Reading | undefined;
-  #objection: string | undefined;
   #retrySeconds = RETRY_SECONDS.first;
 
   constructor(context: Context, options: TurnOptions) {
@@ -69,8 +71,7 @@ export class RestartsInTurn {
     await Promise.all([this.#noteUnprovenChange(), this.#try(this.#tried)]);
     while (true) {
       if (this.#good === undefined) await this.#fallBack();
-      if (this.#tried !== this.#good) await this.#recover();
-      else await (this.#objection ? this.#waitOutHalt() : this.#followChange());
+      await (this.#tried === this.#good ? this.#followChange() : this.#recover());
     }
   }
 
@@ -104,8 +105,8 @@ export class RestartsInTurn {
 
   /** A program that hangs with a wrong value would otherwise be down without a word. */
   async #noteUnprovenChange(): Promise<void> {
-    const { group, signal } = this.#options;
-    if (await group.goodRevision(signal).catch(() => undefined) === undefined) return;
+    const { group, first, signal } = this.#options;
+    if (await group.goodRevision(first, signal).catch(() => undefined) === undefined) return;
     printNotice(
       this.#context,
       "no instance is ready with the newest variables yet; " +
@@ -116,7 +117,7 @@ export class RestartsInTurn {
   /** Without this, each reboot during a halt would cost a further instance. */
   async #fallBack(): Promise<void> {
     const { group, environment, signal } = this.#options;
-    const revision = await this.#persist(() => group.goodRevision(signal));
+    const revision = await this.#persist(() => group.goodRevision(this.#tried, signal));
     if (revision === undefined) return;
     try {
       this.#fallback = await environment.readAt(revision, signal);
@@ -152,13 +153,17 @@ export class RestartsInTurn {
     const [{ environment, group, signal }, good] = [this.#options, this.#tried];
     await environment.changedFrom(good, signal);
     let restart: Promise<void> | undefined;
+    let halt: Halt | undefined;
     const takeTurn = async (held: AbortSignal) => {
       const change = { good, next: await environment.read(held) };
       if (changedNames(good.variables, change.next.variables).length === 0) return;
-      const why = this.#objection = await this.#objectionTo(change);
-      // During a halt, instances that start need to find the revision of the working variables.
-      if (!why || await group.goodRevision(held) === undefined) await group.announce(change, held);
-      if (why) return warn(this.#context, `not restarting, because ${why}`);
+      const why = await this.#objectionTo(change, held);
+      if (why) {
+        await group.postpone(change, held);
+        halt = { ...change, why };
+        return warn(this.#context, `not restarting, because ${why}`);
+      }
+      await group.announce(change, held);
       held.throwIfAborted();
       await (restart = this.#restart(change));
     };
@@ -166,22 +171,26 @@ export class RestartsInTurn {
     await this.#persist(() =>
       group.withTurn(signal, takeTurn).catch((error) => restart ? undefined : Promise.reject(error))
     );
-    await restart;
+    await (restart ?? (halt && this.#waitOut(halt)));
   }
 
-  /** This only reads, because a halt can last for days, and taking the lock writes. */
-  async #waitOutHalt(): Promise<void> {
-    const [{ environment, group, signal }, good] = [this.#options, this.#tried];
-    await unlessAborted(sleep(this.#context.ports.clock, HALTED_POLL_MS), signal);
-    const next = await this.#persist(() => environment.read(signal));
-    if (changedNames(good.variables, next.variables).length === 0) {
-      // The change was taken back, and the program is known to work with these variables.
-      good.revision = next.revision;
-      await this.#persist(() => group.reportReady(next, signal));
-    } else if (await this.#persist(() => this.#objectionTo({ good, next })) === this.#objection) {
-      return;
-    }
-    this.#objection = undefined;
+  /** Waits for other variables or another reason. It takes no lock, because a halt can last days. */
+  async #waitOut(halt: Halt): Promise<void> {
+    const [{ environment, group }, over] = [this.#options, new AbortController()];
+    const signal = AbortSignal.any([this.#options.signal, over.signal]);
+    const untilOtherReason = async () => {
+      do await unlessAborted(sleep(this.#context.ports.clock, HALTED_POLL_MS), signal); while (
+        await this.#persist(() => this.#objectionTo(halt, signal), signal) === halt.why
+      );
+    };
+    // A failure ends the wait too, and the next turn reports it.
+    void untilOtherReason().catch(() => {}).then(() => over.abort());
+    const next = await environment.changedFrom(halt.next, signal)
+      .catch((error) => over.signal.aborted ? undefined : Promise.reject(error))
+      .finally(() => over.abort());
+    if (!next || changedNames(halt.good.variables, next.variables).length > 0) return;
+    // The change was taken back, and the program is known to work with these variables.
+    await this.#persist(() => group.reportReady(next, this.#options.signal));
   }
 
   async #restart(change: Change): Promise<void> {
@@ -191,13 +200,12 @@ export class RestartsInTurn {
     await this.#try(change.next);
   }
 
-  #objectionTo(change: Change): Promise<string | undefined> {
-    const { group, signal } = this.#options;
-    return group.objection(change, { isDaring: change.good === this.#fallback, signal });
+  #objectionTo(change: Change, signal: AbortSignal): Promise<string | undefined> {
+    const isDaring = change.good === this.#fallback;
+    return this.#options.group.objection(change, { isDaring, signal });
   }
 
-  #persist<T>(step: () => Promise<T>): Promise<T> {
-    const { signal } = this.#options;
+  #persist<T>(step: () => Promise<T>, signal = this.#options.signal): Promise<T> {
     return persist(this.#context, { meanwhile: "restarts have to wait", signal }, step);
   }
 }

@@ -5,7 +5,7 @@ import { utf8 } from "../../../src/base/mod.ts";
 import { batchesOf } from "../../../src/cli/programs/batches.ts";
 import { KeyEnvironment } from "../../../src/cli/programs/key_environment.ts";
 import type { Variables } from "../../../src/cli/programs/key_variables.ts";
-import { restartAtOnce } from "../../../src/cli/programs/restarts.ts";
+import { restartAtOnce, RestartsInTurn } from "../../../src/cli/programs/restarts.ts";
 import type { Supervisor } from "../../../src/cli/programs/supervisor.ts";
 import type { KevaClient, WatchEvent } from "../../../src/client/mod.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
@@ -63,4 +63,40 @@ Deno.test("a batch of several watches begins with the oldest change", async () =
   const [{ value }] = await Promise.all([batches.next(), clock.advance(1_000)]);
   await batches.return();
   assert.equal(value?.first.revision, 10);
+});
+
+Deno.test("during a halt, variables are read only after a batch has ended", async () => {
+  const [given, clock, ended] = [world().context, new VirtualClock(), new AbortController()];
+  const [first, wrong] = ["1", "wrong"].map((A) => ({ variables: new Map([["A", A]]) }));
+  let [reads, polls] = [0, 0];
+  const environment = {
+    accept: () => {},
+    read: () => (reads++, Promise.resolve(wrong)),
+    changedFrom: (current: unknown, signal: AbortSignal) =>
+      current === first
+        ? Promise.resolve(wrong)
+        : new Promise((_, reject) => signal.addEventListener("abort", reject)),
+  };
+  const group = {
+    goodRevision: () => Promise.resolve(),
+    reportReady: () => {},
+    postpone: () => {},
+    objection: () => (polls++, "another has failed"),
+    withTurn: (signal: AbortSignal, work: (signal: AbortSignal) => Promise<void>) => work(signal),
+  };
+  const parts = {
+    supervisor: { start: () => {} },
+    environment,
+    group,
+    first,
+    signal: ended.signal,
+  };
+  const running = new RestartsInTurn(
+    { ...given, ports: { ...given.ports, clock } },
+    parts as unknown as ConstructorParameters<typeof RestartsInTurn>[1],
+  ).run();
+  await clock.advance(10_000);
+  assert.deepEqual([reads, polls > 3], [1, true]);
+  ended.abort();
+  await assert.rejects(running);
 });

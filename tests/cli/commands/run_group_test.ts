@@ -1,0 +1,68 @@
+/** What the instances of `keva run --one-at-a-time` conclude from each other's records. */
+
+import assert from "node:assert/strict";
+import { utf8 } from "../../../src/base/mod.ts";
+import type { Reading } from "../../../src/cli/programs/key_environment.ts";
+import { type Change, RestartGroup } from "../../../src/cli/programs/restart_group.ts";
+import { world } from "../fake_context.ts";
+import { withCluster } from "../machines.ts";
+
+const { signal } = new AbortController();
+const GOOD = at(1, { X: "1", Y: "1" });
+
+function at(revision: number, variables: Record<string, string>): Reading {
+  return { revision, variables: new Map(Object.entries(variables)), hasKeys: [] };
+}
+
+function objection(group: RestartGroup, change: Change): Promise<string | undefined> {
+  return group.objection(change, { isDaring: false, signal });
+}
+
+function test(
+  name: string,
+  body: (instance: (...prefixes: string[]) => RestartGroup) => Promise<void>,
+): void {
+  Deno.test(name, () =>
+    withCluster(async (cluster) => {
+      const [{ context }, client] = [world(), cluster.node("n1").client()];
+      const options = { client, folder: utf8("r/"), ttlMs: 60_000, registeredKey: undefined };
+      await body((...prefixes) =>
+        new RestartGroup(context, { ...options, prefixes: prefixes.map((one) => utf8(one)) })
+      );
+      assert.equal(await client.get("r/unproven"), null, "the last record takes its key along");
+    }));
+}
+
+test("an instance with other prefixes leaves a halt alone", async (instance) => {
+  const [change, other] = [{ good: GOOD, next: at(2, { X: "bad", Y: "1" }) }, instance("a/", "c/")];
+  await instance("a/", "b/").announce(change, signal);
+  const own = { good: GOOD, next: at(3, { X: "1", Y: "2" }) };
+  assert.equal(await objection(other, own), undefined);
+  assert.equal(await other.goodRevision(own.next, signal), undefined);
+  await other.announce(own, signal);
+  await other.reportReady(own.next, signal);
+  const successor = instance("a/", "b/");
+  assert.match(`${await objection(successor, change)}`, /new X;/);
+  assert.equal(await successor.goodRevision(change.next, signal), 1);
+  await successor.reportReady(at(4, { X: "2", Y: "2" }), signal);
+});
+
+test("values are proven by any instance that is ready with them", async (instance) => {
+  const change = { good: GOOD, next: at(9, { X: "2", Y: "2" }) };
+  await instance("a/").announce(change, signal);
+  await instance("a/", "b/").reportReady(at(9, { X: "own", Y: "2" }), signal);
+  assert.match(`${await objection(instance("a/"), change)}`, /new X;/);
+  await instance("a/").reportReady({ ...change.next, revision: 2 }, signal);
+});
+
+test("a change that was never tried allows a fallback, and is no suspect", async (instance) => {
+  const [waiting, other] = [instance("a/"), instance("a/")];
+  const first = { good: GOOD, next: at(2, { X: "2", Y: "1" }) };
+  await waiting.postpone(first, signal);
+  assert.equal(await other.goodRevision(first.next, signal), 1);
+  assert.equal(await objection(other, first), undefined);
+  await waiting.announce({ good: GOOD, next: at(3, { X: "2", Y: "bad" }) }, signal);
+  const half = { good: GOOD, next: at(4, { X: "1", Y: "bad" }) };
+  assert.match(`${await objection(other, half)}`, /new Y;/);
+  await other.reportReady({ ...GOOD, revision: 5 }, signal);
+});
