@@ -20,7 +20,7 @@ import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { describeError } from "../error.ts";
 import { TEXT_TYPE } from "../formats/entry.ts";
-import { jsonOfStored, warnOfOtherKind, withKeptType } from "../formats/kept_type.ts";
+import { jsonOfStored, warnOfKind, withKeptType } from "../formats/kept_type.ts";
 import { clashWarnings } from "../formats/neighbours.ts";
 import { connectionWords } from "../io/connection_flags.ts";
 import { onSignals } from "../io/interruption.ts";
@@ -102,7 +102,7 @@ export function editCommand(context: Context) {
         const next = item && mayChangeType
           ? withKeptType(item, { value, contentType: TEXT_TYPE }, (text) => warnings.push(text))
           : { value, contentType };
-        if (item && !mayChangeType) warnOfOtherKind(item, next, (text) => warnings.push(text));
+        if (item && !mayChangeType) warnOfKind(item, next, (text) => warnings.push(text));
         const { revision } = await client.put(key, next.value, {
           ...putOptions(item),
           contentType: next.contentType,

@@ -43,8 +43,7 @@ export function variableValue(stored: Stored): Uint8Array {
 export function withKeptType(old: Stored, given: Stored, warn: (warning: string) => void): Stored {
   const syntax = syntaxOf(old.contentType);
   if (syntax === undefined) {
-    const kind = correctedKind(old, given);
-    if (kind) warn(`stays a string; keva put with --content-type ${JSON_TYPE} makes it ${kind}`);
+    warnOfKind(old, given, warn);
     return given;
   }
   const before = jsonOfStored(old);
@@ -100,6 +99,13 @@ function isDisputed({ value, contentType }: Stored): boolean {
 function isFile({ value, contentType }: Stored): boolean {
   const text = new TextDecoder().decode(value);
   return contentType !== YAML_TYPE || (/\n|: /.test(text) && !/^\s*[[{"]/.test(text));
+}
+
+/** For a value that keeps its content type. A string may be meant to become a number again. */
+export function warnOfKind(old: Stored, next: Stored, warn: (warning: string) => void): void {
+  if (syntaxOf(old.contentType) !== undefined) return warnOfOtherKind(old, next, warn);
+  const kind = correctedKind(old, next);
+  if (kind) warn(`stays a string; keva put with --content-type ${JSON_TYPE} makes it ${kind}`);
 }
 
 /** Warns if a number, boolean, list or object becomes anything else. */

@@ -505,3 +505,9 @@ test("words that YAML disputes stay strings without a warning", async (t) => {
   await t.keva("import --prefix p --format yaml", { stdin: "LAND: NO\n" });
   assert.equal((await t.keva("put p/LAND SE")).stderr, "");
 });
+
+test("edit warns if the correction of an imported typing mistake stays a string", async (t) => {
+  await t.keva("import --prefix p --format yaml", { stdin: "n: 2o\n" });
+  const runEditor: RunEditor = async (path) => ok(await Deno.writeTextFile(path, "30"));
+  assert.match((await t.keva("edit p/n", { runEditor })).stderr, /stays a string/);
+});
