@@ -123,6 +123,19 @@ clusterTest("deleting a wrong override is a correction", { nodes: 1 }, async ({ 
   await until("the former value", () => starts(process).at(-1) === "start 1");
 });
 
+clusterTest("deleting the only override ends its halt", { nodes: 1 }, async ({ cluster }) => {
+  await cluster.start();
+  await using t = setting(cluster);
+  await Promise.all([t.client.put("a/A", "1"), t.client.put("b/A", "2")]);
+  const flags = ["--one-at-a-time", "turns", "--settle", "0", "--ready", "test -e x"];
+  const process = t.keva(["run", "a/", "b/", ...flags, "--", "sh", "-c", SCRIPT], { ME: "x" });
+  await process.line(/is ready/);
+  await t.client.put("b/A", "wrong");
+  await process.line(/ended with 3/);
+  await t.client.delete("b/A");
+  await until("the last good value", () => starts(process).at(-1) === "start 2");
+});
+
 clusterTest(
   "an instance is registered while it settles, and no longer once it fails",
   { nodes: 1 },

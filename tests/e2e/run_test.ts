@@ -53,18 +53,20 @@ clusterTest("keva run --restart restarts once for a batch", { nodes: 1 }, async 
   await t.client.delete("a/b");
   await putAll("2");
   await until("the restart", () => starts(process).includes("start 2 2 2"));
-  const count = starts(process).length;
 
-  // No ambiguous name, emptied prefix or outage ends the program.
+  // No emptied prefix, ambiguous name or outage ends the program.
+  await t.client.delete("b/C");
+  await process.line(/all keys under b.* keeps their variables/);
+  await t.client.put("a/B", "4");
+  await process.line(/start 2 4 2/);
+  const count = starts(process).length;
   await t.client.txn({ then: ["a/x-y", "a/x/y"].map((key) => ({ op: "put", key, value: "" })) });
   await until("a warning", () => /keeps its variables: .* X_Y/.test(process.text));
-  await t.client.delete("b/C");
-  await until("another warning", () => /keeps its variables: all keys under b/.test(process.text));
   await t.client.put("a/missed", "");
   await t.client.delete("a/missed");
   await until(
     "a warning for the next change",
-    () => /(all keys under b[^]*){2}/.test(process.text),
+    () => /(X_Y[^]*){2}/.test(process.text),
   );
   await cluster.nodes[0]!.kill();
   await cluster.nodes[0]!.start();
@@ -74,11 +76,13 @@ clusterTest("keva run --restart restarts once for a batch", { nodes: 1 }, async 
   await until("the next restart", () => starts(process).length > count);
   Deno.kill(process.pid, "SIGTERM");
   assert.equal((await process.end()).code, 3);
-  assert.deepEqual(process.lines.filter((line) => /^st(art|op)/.test(line)).slice(-5), [
+  assert.deepEqual(process.lines.filter((line) => /^st(art|op)/.test(line)).slice(-7), [
     "stop 1",
     "start 2 2 2",
     "stop 2",
-    "start 2 2 3",
+    "start 2 4 2",
+    "stop 2",
+    "start 2 4 3",
     "stop 2",
   ]);
 });

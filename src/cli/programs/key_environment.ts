@@ -31,8 +31,7 @@ export type Reading = {
   readonly variables: Variables;
   /** The latest revision that is known to give them, and so the last to leave the history. */
   revision: number;
-  /** Whether each prefix has keys. */
-  readonly hasKeys: readonly boolean[];
+  readonly sources: readonly PrefixItems[];
 };
 
 export type KeyEnvironmentOptions = VariableOptions & {
@@ -49,6 +48,8 @@ export class KeyEnvironment {
   #warnings = new Set<string>();
   /** Whether each prefix had keys when the program first worked. One that had none is optional. */
   #hadKeys: readonly boolean[] | undefined;
+  /** The items with which the program last worked. */
+  #working: readonly PrefixItems[] = [];
   #latest: Variables = new Map();
   #revision = 0;
 
@@ -92,12 +93,14 @@ export class KeyEnvironment {
     const { prefixes } = this.#options;
     const all: PrefixItems[] = [];
     for (const prefix of prefixes) all.push(await this.#itemsUnder(prefix, { revision, signal }));
-    // A node hides keys that may not be read, so a lost permission looks like this too.
-    const lost = all.find(({ items }, at) => items.length === 0 && this.#hadKeys?.[at]);
-    if (lost) {
-      throw new CommandError(
-        `all keys under ${printedKey(lost.prefix)} are gone or may not be read; ` +
-          "if that is meant, start keva run again",
+    // A node hides keys that may not be read, so a lost permission looks like a deletion too.
+    const kept: string[] = [];
+    for (const [at, { prefix, items }] of all.entries()) {
+      if (items.length > 0 || !this.#hadKeys?.[at]) continue;
+      all[at] = this.#working[at] as PrefixItems;
+      kept.push(
+        `all keys under ${printedKey(prefix)} are gone or may not be read, so the program keeps ` +
+          "their variables; to drop them, start keva run again",
       );
     }
     const empty = all.filter(({ items }) => items.length === 0)
@@ -106,13 +109,14 @@ export class KeyEnvironment {
       throw new CommandError(`${empty.join("\n")}; check the prefix and the token`);
     }
     const { variables, warnings } = keyVariables(all, this.#options);
-    this.#warnOnce([...empty, ...warnings]);
-    return { variables, revision, hasKeys: all.map(({ items }) => items.length > 0) };
+    this.#warnOnce([...kept, ...empty, ...warnings]);
+    return { variables, revision, sources: all };
   }
 
   /** Call it when the program works with a reading. */
-  accept({ hasKeys }: Reading): void {
-    this.#hadKeys ??= hasKeys;
+  accept({ sources }: Reading): void {
+    this.#hadKeys ??= sources.map(({ items }) => items.length > 0);
+    this.#working = sources;
   }
 
   /** Resolves with the new variables once a batch of changes has made them differ from `current`. */

@@ -11,7 +11,7 @@ const { signal } = new AbortController();
 const GOOD = at(1, { X: "1", Y: "1" });
 
 function at(revision: number, variables: Record<string, string>): Reading {
-  return { revision, variables: new Map(Object.entries(variables)), hasKeys: [] };
+  return { revision, variables: new Map(Object.entries(variables)), sources: [] };
 }
 
 function objection(group: RestartGroup, change: Change): Promise<string | undefined> {
