@@ -232,3 +232,14 @@ clusterTest(
     await broken.line(/program is ready/);
   },
 );
+
+clusterTest(
+  "a failed instance restores the record of its halt",
+  { nodes: 1 },
+  async ({ cluster }) => {
+    await using t = setting(cluster);
+    await halted(t, cluster);
+    await t.client.delete("a/turns/unproven");
+    await until("its next attempt", async () => await t.client.get("a/turns/unproven") !== null);
+  },
+);

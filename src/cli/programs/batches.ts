@@ -5,7 +5,7 @@ import type { WatchEvent } from "../../client/mod.ts";
 
 /** Changes count as one batch until there was none for this long, but at most for the longer time. */
 export const QUIET_MS = 500;
-const BATCH_MS_MAX = 10_000;
+export const BATCH_MS_MAX = 10_000;
 
 /** Only its ends are kept, so a batch may have any size. */
 export type Batch = { readonly first: WatchEvent; readonly last: WatchEvent };

@@ -14,7 +14,7 @@ import { type KevaClient, KevaError } from "../../client/mod.ts";
 import { watchPermissionWarnings } from "../connect/watch_permission.ts";
 import type { Context } from "../context.ts";
 import { warn } from "../io/messages.ts";
-import { batchesOf, QUIET_MS } from "./batches.ts";
+import { BATCH_MS_MAX, batchesOf, QUIET_MS } from "./batches.ts";
 import {
   changedNames,
   keyVariables,
@@ -34,6 +34,9 @@ export type Reading = {
   readonly sources: readonly PrefixItems[];
 };
 
+/** An earlier revision for some prefixes, which are in hex. */
+export type Rollback = { readonly revision: number; readonly prefixes: ReadonlySet<string> };
+
 export type KeyEnvironmentOptions = VariableOptions & {
   readonly client: KevaClient;
   readonly prefixes: readonly Uint8Array[];
@@ -50,7 +53,8 @@ export class KeyEnvironment {
   #hadKeys: readonly boolean[] | undefined;
   /** The items with which the program last worked. */
   #working: readonly PrefixItems[] = [];
-  #latest: Variables = new Map();
+  /** The last reading, and the last revision that was read, which may have given no variables. */
+  #latest: Reading = { variables: new Map(), revision: 0, sources: [] };
   #revision = 0;
 
   constructor(context: Context, options: KeyEnvironmentOptions) {
@@ -58,11 +62,46 @@ export class KeyEnvironment {
     this.#options = options;
   }
 
+  /** Reads all prefixes at one revision, so that no program gets half of a transaction. */
   async read(signal: AbortSignal): Promise<Reading> {
-    this.#revision = await this.#options.client.revision({ signal });
-    const reading = await this.readAt(this.#revision, signal);
-    this.#latest = reading.variables;
-    return reading;
+    const revision = await this.#options.client.revision({ signal });
+    try {
+      const all: PrefixItems[] = [];
+      for (const prefix of this.#options.prefixes) {
+        all.push(await this.#itemsUnder(prefix, { revision, signal }));
+      }
+      [this.#latest, this.#revision] = [this.#readingOf(all, revision), revision];
+      return this.#latest;
+    } catch (error) {
+      // The next watch begins after this revision, so a read that was cut short must not count.
+      if (error instanceof CommandError) this.#revision = revision;
+      throw error;
+    }
+  }
+
+  /** Like `read`, but if the variables have changed since the last one, it waits for a pause. */
+  async readAfterPause(signal: AbortSignal): Promise<Reading> {
+    const { clock } = this.#context.ports;
+    for (const endsAt = clock.now() + BATCH_MS_MAX;;) {
+      const [last, next] = [this.#latest, await this.read(signal)];
+      const isSame = changedNames(last.variables, next.variables).length === 0;
+      if (isSame || clock.now() >= endsAt) return next;
+      await unlessAborted(sleep(clock, QUIET_MS), signal);
+    }
+  }
+
+  /** `newest`, but with the keys that some of its prefixes had at an earlier revision. */
+  async rolledBack(
+    newest: Reading,
+    { revision, prefixes }: Rollback,
+    signal: AbortSignal,
+  ): Promise<Reading> {
+    const all: PrefixItems[] = [];
+    for (const source of newest.sources) {
+      const isNamed = prefixes.has(source.prefix.toHex());
+      all.push(isNamed ? await this.#itemsUnder(source.prefix, { revision, signal }) : source);
+    }
+    return this.#readingOf(all, revision);
   }
 
   /**
@@ -74,25 +113,16 @@ export class KeyEnvironment {
     const timer = clock.after(REFRESH_MS_MAX, () => late.abort());
     const signal = AbortSignal.any([outer, late.signal]);
     try {
-      for (let last = known;;) {
-        const next = await this.read(signal);
-        if (changedNames(last.variables, next.variables).length === 0) return next;
-        last = next;
-        await unlessAborted(sleep(clock, QUIET_MS), signal);
-      }
+      return await this.readAfterPause(signal);
     } catch {
-      [this.#revision, this.#latest] = [known.revision, known.variables];
+      [this.#revision, this.#latest] = [known.revision, known];
       return known;
     } finally {
       timer.cancel();
     }
   }
 
-  /** Reads all prefixes at one revision, so that no program gets half of a transaction. */
-  async readAt(revision: number, signal: AbortSignal): Promise<Reading> {
-    const { prefixes } = this.#options;
-    const all: PrefixItems[] = [];
-    for (const prefix of prefixes) all.push(await this.#itemsUnder(prefix, { revision, signal }));
+  #readingOf(all: PrefixItems[], revision: number): Reading {
     // A node hides keys that may not be read, so a lost permission looks like a deletion too.
     const kept: string[] = [];
     for (const [at, { prefix, items }] of all.entries()) {
@@ -121,13 +151,14 @@ export class KeyEnvironment {
 
   /** Resolves with the new variables once a batch of changes has made them differ from `current`. */
   async changedFrom(current: Reading, signal: AbortSignal): Promise<Reading> {
-    const differs = () => changedNames(current.variables, this.#latest).length > 0;
+    const differs = () => changedNames(current.variables, this.#latest.variables).length > 0;
     const meanwhile = "the program keeps its variables";
     while (true) {
+      if (!differs()) current.revision = this.#latest.revision;
       const next = await persist(this.#context, { meanwhile, signal }, async (failure) => {
         const isDue = failure ? failure instanceof KevaError : differs();
         if (!isDue) await this.#untilBatchEnds(current, signal);
-        return await this.read(signal).catch((error) => {
+        return await (isDue ? this.readAfterPause(signal) : this.read(signal)).catch((error) => {
           // `persist` repeats no message, but this is a further change that the program misses.
           if (error instanceof CommandError && error.message === failure?.message) {
             warn(this.#context, `${meanwhile}: ${error.message}`);
@@ -136,7 +167,6 @@ export class KeyEnvironment {
         });
       });
       if (differs()) return next;
-      current.revision = next.revision;
     }
   }
 

@@ -22,7 +22,7 @@ import {
 import { type KevaClient, KevaError, type Registration } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { warn } from "../io/messages.ts";
-import type { Reading } from "./key_environment.ts";
+import type { Reading, Rollback } from "./key_environment.ts";
 import { changedNames, namesText, type Variables } from "./key_variables.ts";
 
 /** Too few to find a secret value by guessing, but enough to tell a value from its correction. */
@@ -179,12 +179,16 @@ export class RestartGroup {
     this.#failed = undefined;
   }
 
-  /** The revision before the unproven changes that `reading` may contain, if there are any. */
-  async goodRevision(reading: Reading, signal: AbortSignal): Promise<number | undefined> {
-    const { records } = await this.#unproven(signal);
-    const revisions = records.filter((one) => this.#concerns(one, reading))
-      .map(({ goodRevision }) => goodRevision);
-    return revisions.length > 0 ? Math.min(...revisions) : undefined;
+  /** What takes back the unproven changes that `reading` may contain, if there are any. */
+  async rollbackFor(reading: Reading, signal: AbortSignal): Promise<Rollback | undefined> {
+    const records = (await this.#unproven(signal)).records.filter((one) =>
+      this.#concerns(one, reading)
+    );
+    if (records.length === 0) return undefined;
+    return {
+      revision: Math.min(...records.map(({ goodRevision }) => goodRevision)),
+      prefixes: new Set(records.flatMap(({ prefixes }) => prefixes.split(","))),
+    };
   }
 
   #recordOf({ good, next }: Change, { isTried }: Pick<Unproven, "isTried">): Unproven {

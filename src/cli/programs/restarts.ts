@@ -106,7 +106,7 @@ export class RestartsInTurn {
   /** A program that hangs with a wrong value would otherwise be down without a word. */
   async #noteUnprovenChange(): Promise<void> {
     const { group, first, signal } = this.#options;
-    if (await group.goodRevision(first, signal).catch(() => undefined) === undefined) return;
+    if (await group.rollbackFor(first, signal).catch(() => undefined) === undefined) return;
     printNotice(
       this.#context,
       "no instance is ready with the newest variables yet; " +
@@ -117,16 +117,19 @@ export class RestartsInTurn {
   /** Without this, each reboot during a halt would cost a further instance. */
   async #fallBack(): Promise<void> {
     const { group, environment, signal } = this.#options;
-    const revision = await this.#persist(() => group.goodRevision(this.#tried, signal));
-    if (revision === undefined) return;
+    const newest = this.#tried;
+    const rollback = await this.#persist(() => group.rollbackFor(newest, signal));
+    if (rollback === undefined) return;
     try {
-      this.#fallback = await environment.readAt(revision, signal);
+      this.#fallback = await environment.rolledBack(newest, rollback, signal);
     } catch (error) {
       if (!(error instanceof KevaError || error instanceof CommandError)) throw error;
       return warn(this.#context, `the former variables cannot be read: ${error.message}`);
     }
-    printNotice(this.#context, `starting with the former variables, of revision ${revision}`);
-    const newest = this.#tried;
+    printNotice(
+      this.#context,
+      `starting with the former variables, of revision ${rollback.revision}`,
+    );
     await this.#try(this.#fallback);
     // Otherwise the newest variables would count as a change, and be tried again at once.
     if (this.#good === undefined) this.#tried = newest;
@@ -142,9 +145,10 @@ export class RestartsInTurn {
     const next = await environment.changedFrom(this.#tried, AbortSignal.any([signal, due.signal]))
       .catch((error) => due.signal.aborted ? this.#tried : Promise.reject(error))
       .finally(() => timer.cancel());
-    if (next !== this.#tried) {
-      printRestart(this.#context, { good: this.#tried, next });
-      if (good) await this.#persist(() => group.announce({ good, next }, signal));
+    if (next !== this.#tried) printRestart(this.#context, { good: this.#tried, next });
+    // This also restores a record that was deleted, without which no instance could fall back.
+    if (good && changedNames(good.variables, next.variables).length > 0) {
+      await this.#persist(() => group.announce({ good, next }, signal));
     }
     await this.#try(next);
   }
@@ -155,7 +159,7 @@ export class RestartsInTurn {
     let restart: Promise<void> | undefined;
     let halt: Halt | undefined;
     const takeTurn = async (held: AbortSignal) => {
-      const change = { good, next: await environment.read(held) };
+      const change = { good, next: await environment.readAfterPause(held) };
       if (changedNames(good.variables, change.next.variables).length === 0) return;
       const why = await this.#objectionTo(change, held);
       if (why) {

@@ -38,12 +38,12 @@ test("an instance with other prefixes leaves a halt alone", async (instance) => 
   await instance("a/", "b/").announce(change, signal);
   const own = { good: GOOD, next: at(3, { X: "1", Y: "2" }) };
   assert.equal(await objection(other, own), undefined);
-  assert.equal(await other.goodRevision(own.next, signal), undefined);
+  assert.equal(await other.rollbackFor(own.next, signal), undefined);
   await other.announce(own, signal);
   await other.reportReady(own.next, signal);
   const successor = instance("a/", "b/");
   assert.match(`${await objection(successor, change)}`, /new X;/);
-  assert.equal(await successor.goodRevision(change.next, signal), 1);
+  assert.equal((await successor.rollbackFor(change.next, signal))?.revision, 1);
   await successor.reportReady(at(4, { X: "2", Y: "2" }), signal);
 });
 
@@ -59,7 +59,7 @@ test("a change that was never tried allows a fallback, and is no suspect", async
   const [waiting, other] = [instance("a/"), instance("a/")];
   const first = { good: GOOD, next: at(2, { X: "2", Y: "1" }) };
   await waiting.postpone(first, signal);
-  assert.equal(await other.goodRevision(first.next, signal), 1);
+  assert.equal((await other.rollbackFor(first.next, signal))?.revision, 1);
   assert.equal(await objection(other, first), undefined);
   await waiting.announce({ good: GOOD, next: at(3, { X: "2", Y: "bad" }) }, signal);
   const half = { good: GOOD, next: at(4, { X: "1", Y: "bad" }) };

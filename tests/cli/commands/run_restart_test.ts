@@ -71,14 +71,14 @@ Deno.test("during a halt, variables are read only after a batch has ended", asyn
   let [reads, polls] = [0, 0];
   const environment = {
     accept: () => {},
-    read: () => (reads++, Promise.resolve(wrong)),
+    readAfterPause: () => (reads++, Promise.resolve(wrong)),
     changedFrom: (current: unknown, signal: AbortSignal) =>
       current === first
         ? Promise.resolve(wrong)
         : new Promise((_, reject) => signal.addEventListener("abort", reject)),
   };
   const group = {
-    goodRevision: () => Promise.resolve(),
+    rollbackFor: () => Promise.resolve(),
     reportReady: () => {},
     postpone: () => {},
     objection: () => (polls++, "another has failed"),
@@ -99,4 +99,71 @@ Deno.test("during a halt, variables are read only after a batch has ended", asyn
   assert.deepEqual([reads, polls > 3], [1, true]);
   ended.abort();
   await assert.rejects(running);
+});
+
+/** The prefixes a/ and b/ of a cluster in which `itemsAt` gives the values of each revision. */
+function fakeEnvironment(itemsAt: (revision: number) => Record<string, string>) {
+  const [given, clock] = [world().context, new VirtualClock()];
+  const state = { revision: 1, watchedFrom: 0 };
+  const client = {
+    revision: () => state.revision,
+    mayWatch: () => Promise.resolve(true),
+    list: ({ prefix, revision }: { prefix: Uint8Array; revision: number }) =>
+      Object.entries(itemsAt(revision))
+        .map(([key, value]) => ({ key: utf8(key), value: utf8(value) }))
+        .filter(({ key }) => key[0] === prefix[0]),
+    async *watch({ from }: { from: number }) {
+      state.watchedFrom = from;
+      yield* [];
+    },
+  } as unknown as KevaClient;
+  const options = { client, prefixes: [utf8("a/"), utf8("b/")], allow: [], isOwn: () => false };
+  const context = { ...given, ports: { ...given.ports, clock } };
+  const { signal } = new AbortController();
+  return { environment: new KeyEnvironment(context, options), state, clock, signal };
+}
+
+Deno.test("a turn that begins during a batch gets all of it", async () => {
+  const { environment, state, clock, signal } = fakeEnvironment((at) => ({ "a/A": `${at}` }));
+  await environment.read(signal);
+  const writing = clock.every(100, () => ++state.revision === 30 && writing.cancel());
+  await clock.advance(100);
+  const [next] = await Promise.all([environment.readAfterPause(signal), clock.advance(5_000)]);
+  assert.equal(next.variables.get("A"), "30");
+});
+
+Deno.test("the good revision moves on after a change was taken back", async () => {
+  const values = ["", "good", "wrong", "good", "wrong"];
+  const { environment, state, signal } = fakeEnvironment((at) => ({ "a/A": values[at]! }));
+  const good = await environment.read(signal);
+  for (state.revision of [2, 3]) await environment.read(signal);
+  state.revision = 4;
+  await environment.changedFrom(good, signal);
+  assert.equal(good.revision, 3);
+});
+
+Deno.test("a read that was cut short hides no change from the next watch", async () => {
+  const { environment, state, signal } = fakeEnvironment((at) =>
+    at === 2 ? assert.fail("aborted") : { "a/A": `${at}` }
+  );
+  const good = await environment.read(signal);
+  state.revision = 2;
+  await assert.rejects(environment.read(signal));
+  state.revision = 3;
+  await environment.changedFrom(good, signal);
+  assert.equal(state.watchedFrom, 2);
+});
+
+Deno.test("a fallback keeps the present keys of the instance's other prefixes", async () => {
+  const { environment, state, signal } = fakeEnvironment((at) =>
+    at === 1 ? { "a/A": "good" } : { "a/A": "wrong", "b/OWN": "new" }
+  );
+  state.revision = 2;
+  const rollback = { revision: 1, prefixes: new Set([utf8("a/").toHex()]) };
+  const { variables } = await environment.rolledBack(
+    await environment.read(signal),
+    rollback,
+    signal,
+  );
+  assert.deepEqual(Object.fromEntries(variables), { A: "good", OWN: "new" });
 });
