@@ -373,7 +373,8 @@ export class Loop implements LoopControl {
     cluster.close();
     this.parts.relay.close();
     this.parts.repair.close();
-    this.parts.historyFetcher.exchange.close();
+    this.parts.historyFetcher.close();
+    this.parts.historyIndexer.close();
     const { transfers, intake, retention, increments } = this.parts;
     transfers.sender.cancelAll();
     const snapshotsClosed = Promise.all(

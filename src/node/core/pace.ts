@@ -1,6 +1,6 @@
 /** Pauses long background work, so that it takes at most a quarter of the node's time. */
 
-import { type Clock, sleep } from "../../base/mod.ts";
+import type { Clock } from "../../base/mod.ts";
 
 const PAUSE_SHARE = 3;
 /** Pauses grow with the duration of a step. This cap lets work finish on a very slow disk too. */
@@ -40,12 +40,13 @@ const TURN_MS = 2;
 /**
  * Returns a function for background work to await between steps. While clients write, it sleeps
  * like {@link Pacer}. Otherwise it only yields to the event loop now and then. To detect writes it
- * calls `writes`, which must return a number that changes with each write.
+ * calls `writes`, which must return a number that changes with each write. `signal` ends a sleep, so
+ * that work for which a stop does not wait leaves no timer behind.
  */
 export function pauseWhenBusy(
   clock: Clock,
   writes: () => number,
-  { hasTinySteps = false } = {},
+  { hasTinySteps = false, signal }: { hasTinySteps?: boolean; signal?: AbortSignal } = {},
 ): () => Promise<void> {
   let seen = writes();
   let busyUntil = -Infinity;
@@ -55,13 +56,22 @@ export function pauseWhenBusy(
     // A sleep takes a millisecond or more, which would make such steps many times slower.
     if (hasTinySteps && now - resumedAt < TURN_MS) return;
     if (writes() !== seen) [seen, busyUntil] = [writes(), now + BUSY_MS];
-    if (now < busyUntil) await rest(clock, now - resumedAt);
+    if (now < busyUntil) await rest(clock, now - resumedAt, signal);
     else if (now - resumedAt >= TURN_MS) await clock.yield();
     else return;
     resumedAt = clock.now();
   };
 }
 
-function rest(clock: Clock, workedMs: number): Promise<void> {
-  return sleep(clock, Math.min(PAUSE_SHARE * workedMs, PAUSE_MS_MAX));
+function rest(clock: Clock, workedMs: number, signal?: AbortSignal): Promise<void> {
+  if (signal?.aborted) return Promise.resolve();
+  return new Promise((resolve) => {
+    const end = () => {
+      timer.cancel();
+      signal?.removeEventListener("abort", end);
+      resolve();
+    };
+    const timer = clock.after(Math.min(PAUSE_SHARE * workedMs, PAUSE_MS_MAX), end);
+    signal?.addEventListener("abort", end);
+  });
 }

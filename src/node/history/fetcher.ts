@@ -49,6 +49,7 @@ const FETCHED = {
 export class HistoryFetcher {
   readonly exchange: HistoryExchange;
   readonly #context: Context;
+  readonly #closed = new AbortController();
   readonly #formers: FormerHistories;
   #progressAt: number;
   #roundsInVain = 0;
@@ -83,6 +84,11 @@ export class HistoryFetcher {
   /** Called when a peer has connected, which may have what the others lack. */
   connected(): void {
     this.#dueAt = 0;
+  }
+
+  close(): void {
+    this.#closed.abort();
+    this.exchange.close();
   }
 
   tick(): void {
@@ -135,7 +141,8 @@ export class HistoryFetcher {
   async #fetch(state: KvState): Promise<void> {
     const { clock, time, replica, isStopped } = this.#context;
     const [{ history, values }, erasedUntil] = [state, ERASURE.revision(state)];
-    const rest = pauseWhenBusy(clock, () => state.applied, { hasTinySteps: true });
+    const { signal } = this.#closed;
+    const rest = pauseWhenBusy(clock, () => state.applied, { hasTinySteps: true, signal });
     const pause = async () => {
       await rest();
       return (await values.room({ waitsForSpace: false })).ok && !isStopped() && !state.isClosed &&

@@ -16,10 +16,15 @@ const MERGED = rareBranch("history: runs merged");
 
 export class HistoryIndexer {
   readonly #context: Context;
+  readonly #closed = new AbortController();
   #dueAt: number | undefined;
 
   constructor(context: Context) {
     this.#context = context;
+  }
+
+  close(): void {
+    this.#closed.abort();
   }
 
   tick(): void {
@@ -35,7 +40,8 @@ export class HistoryIndexer {
   async #work(state: KvState): Promise<boolean> {
     const { clock, isStopped, historyLimits } = this.#context;
     const { history, history: { index }, values } = state;
-    const rest = pauseWhenBusy(clock, () => state.applied, { hasTinySteps: true });
+    const { signal } = this.#closed;
+    const rest = pauseWhenBusy(clock, () => state.applied, { hasTinySteps: true, signal });
     const pause = () => rest().then(() => !isStopped() && !state.isClosed);
     const pauseToWrite = async () =>
       (await values.room({ waitsForSpace: false })).ok && await pause() &&

@@ -37,3 +37,17 @@ Deno.test("Pacer gets a quarter of the time, also if each pause lasts a whole bu
   await clock.until(() => tookMs > 0);
   assert.ok(tookMs >= 380 && tookMs <= 440, `100 ms of work took ${tookMs} ms`);
 });
+
+Deno.test("pauseWhenBusy() leaves no timer behind after its signal", async () => {
+  const [clock, closed] = [new VirtualClock(), new AbortController()];
+  let [writes, ended] = [0, 0];
+  const pause = pauseWhenBusy(clock, () => writes++, { signal: closed.signal });
+  clock.stall(10);
+  void pause().then(() => ended++).then(pause).then(() => ended++);
+  closed.abort();
+  await clock.settle();
+  assert.equal(ended, 2);
+  const { events } = clock;
+  await clock.advance(1_000);
+  assert.equal(clock.events, events);
+});
