@@ -243,3 +243,26 @@ clusterTest(
     await until("its next attempt", async () => await t.client.get("a/turns/unproven") !== null);
   },
 );
+
+clusterTest(
+  "a correction does not wait for a program that hangs",
+  { nodes: 1 },
+  async ({ cluster }) => {
+    await cluster.start();
+    await using t = setting(cluster);
+    await t.client.put("a/A", "1");
+    const flags = "--one-at-a-time turns --settle 0 --ready-within 3600".split(" ");
+    const command = ["--ready", "[ $A != hang ]", "--", "sh", "-c", `echo start $A$B; ${WAIT}`];
+    const process = t.keva(["run", "a/", ...flags, ...command]);
+    await process.line(/is ready/);
+    await t.client.put("a/A", "hang");
+    await process.line(/start hang/);
+    await t.client.put("a/B", "b");
+    await t.client.put("a/A", "2");
+    await process.line(/start 2b/);
+    await until(
+      "the end",
+      async () => (await Array.fromAsync(t.client.list("turns/"))).length === 0,
+    );
+  },
+);

@@ -21,12 +21,14 @@ export type ReadinessOptions = {
 
 /**
  * Resolves with what is wrong, if anything. After an abort, the result means nothing. `onAnswer` is
- * called when the `--ready` command has succeeded, before the program has had time to settle.
+ * called when the `--ready` command has succeeded, before the program has had time to settle. Until
+ * then, `outdated` ends the wait, because a program that hangs should not delay a correction.
  */
 export type Readiness = (
   variables: Variables,
   signal: AbortSignal,
   onAnswer: () => void,
+  outdated?: AbortSignal,
 ) => Promise<string | undefined>;
 
 export function readiness(
@@ -39,10 +41,11 @@ export function readiness(
   if (run === undefined) throw cannotRunError(["/bin/sh"], { isMissing: true, reason: "" });
   const pause = (ms: number, signal: AbortSignal) =>
     unlessAborted(sleep(clock, ms), signal).catch(() => {});
-  return async (given, outer, onAnswer) => {
+  return async (given, outer, onAnswer, outdated) => {
     const late = new AbortController();
     const timer = clock.after(readyWithin * 1000, () => late.abort());
-    const [variables, signal] = [Object.fromEntries(given), AbortSignal.any([outer, late.signal])];
+    const variables = Object.fromEntries(given);
+    const signal = AbortSignal.any([outer, late.signal, outdated ?? outer]);
     const startMs = clock.now();
     let cause = "";
     while (run && !signal.aborted) {
@@ -53,6 +56,7 @@ export function readiness(
       await pause(Math.min(Math.max(shareMs, RETRY.msMin), RETRY.msMax), signal);
     }
     timer.cancel();
+    if (outdated?.aborted) return "it was not ready when its new variables changed again";
     if (signal.aborted) return `it was not ready within ${readyWithin} s${cause}`;
     if (run) onAnswer();
     await pause(settle * 1000, outer);

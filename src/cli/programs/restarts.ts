@@ -83,7 +83,12 @@ export class RestartsInTurn {
     const register = () => registering ??= registration?.resume(signal);
     const unregister = () => registering?.then(() => registration?.end());
     const failure = await supervisor.start(variables, async (ended) => {
-      const found = await check(variables, ended, () => supervisor.isExpectedToEnd || register());
+      const checked = new AbortController();
+      const outdated = this.#whenCorrected(reading, checked.signal);
+      const onAnswer = () => supervisor.isExpectedToEnd || register();
+      const found = await check(variables, ended, onAnswer, outdated).finally(() =>
+        checked.abort()
+      );
       // Stopping what the program has left behind may take long, so the key goes meanwhile.
       if (ended.aborted) void unregister();
       return found;
@@ -101,6 +106,22 @@ export class RestartsInTurn {
     await register();
     await this.#persist(() => group.reportReady(reading, signal));
     printNotice(this.#context, "the program is ready");
+  }
+
+  /** Aborts when one of the values that `reading` has brought changes again. */
+  #whenCorrected(reading: Reading, signal: AbortSignal): AbortSignal {
+    const corrected = new AbortController();
+    const suspects = changedNames((this.#good ?? reading).variables, reading.variables);
+    const watch = async () => {
+      let last = reading;
+      while (suspects.every((name) => last.variables.get(name) === reading.variables.get(name))) {
+        last = await this.#options.environment.changedFrom(last, signal);
+      }
+      corrected.abort();
+    };
+    // A failure only makes the check take its whole time.
+    if (suspects.length > 0) watch().catch(() => {});
+    return corrected.signal;
   }
 
   /** A program that hangs with a wrong value would otherwise be down without a word. */
