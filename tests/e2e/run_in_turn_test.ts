@@ -266,3 +266,30 @@ clusterTest(
     );
   },
 );
+
+clusterTest(
+  "an instance that hangs again after its restart holds the others back",
+  { nodes: 1 },
+  async ({ cluster }) => {
+    await cluster.start();
+    await using t = setting(cluster);
+    await t.client.put("a/A", "1");
+    const flags = "--one-at-a-time turns --settle 0 --ready-within 3600".split(" ");
+    const command = ["--ready", "[ $A != hang ]", "--", "sh", "-c", `echo start $A; ${WAIT}`];
+    const first = t.keva(["run", "a/", ...flags, ...command]);
+    await first.line(/is ready/);
+    await t.client.put("a/A", "hang");
+    await first.line(/start hang/);
+    first.signal("SIGTERM");
+    await first.end();
+    const again = t.keva(["run", "a/", ...flags, ...command]);
+    await again.line(/start hang/);
+    assert.equal((await Array.fromAsync(t.client.list("turns/failed/"))).length, 1);
+    await t.client.put("a/A", "2");
+    await again.line(/start 2/);
+    await until(
+      "the end",
+      async () => (await Array.fromAsync(t.client.list("turns/"))).length === 0,
+    );
+  },
+);

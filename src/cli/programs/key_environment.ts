@@ -79,12 +79,15 @@ export class KeyEnvironment {
     }
   }
 
-  /** Like `read`, but if the variables have changed since the last one, it waits for a pause. */
+  /** Like `read`, but if keys were written since the last one, it waits for a pause. */
   async readAfterPause(signal: AbortSignal): Promise<Reading> {
     const { clock } = this.#context.ports;
     for (const endsAt = clock.now() + BATCH_MS_MAX;;) {
       const [last, next] = [this.#latest, await this.read(signal)];
-      const isSame = changedNames(last.variables, next.variables).length === 0;
+      const isSame = changedNames(last.variables, next.variables).length === 0 &&
+        !next.sources.some(({ items }) =>
+          items.some(({ revision = 0 }) => revision > last.revision)
+        );
       if (isSame || clock.now() >= endsAt) return next;
       await unlessAborted(sleep(clock, QUIET_MS), signal);
     }
@@ -178,9 +181,9 @@ export class KeyEnvironment {
     const items = [];
     let bytes = 0;
     for await (const item of client.list({ prefix, values: true, ...options })) {
-      const { key, value = EMPTY, contentType, lease } = item;
+      const { key, value = EMPTY, contentType, lease, revision } = item;
       // A program that takes a lock under its prefix would otherwise restart itself.
-      if (!isOwn(key) && !isLockKey(key, lease)) items.push({ key, value, contentType });
+      if (!isOwn(key) && !isLockKey(key, lease)) items.push({ key, value, contentType, revision });
       bytes += key.length + value.length;
       if (bytes <= limits.configurationBytesMax) continue;
       const most = bytesText(limits.configurationBytesMax);

@@ -56,7 +56,12 @@ export type PrefixItems = {
   readonly items: readonly Item[];
 };
 
-type Item = { readonly key: Uint8Array; readonly value: Uint8Array; readonly contentType?: string };
+type Item = {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  readonly contentType?: string;
+  readonly revision?: number;
+};
 
 type Candidate = Pick<Item, "key" | "value"> & {
   readonly name: string;

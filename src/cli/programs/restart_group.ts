@@ -116,7 +116,7 @@ export class RestartGroup {
   ): Promise<string | undefined> {
     const prefix = this.#key("failed/");
     for await (const { text } of this.#options.client.list({ prefix, values: true, signal })) {
-      return `${printableText(text())}; correct its variables`;
+      return `${printableText(text())}; if that stays so, correct its variables`;
     }
     for (const { instance, label, isTried, suspects } of (await this.#unproven(signal)).records) {
       if (!isTried || instance === this.#instance) continue;
@@ -138,7 +138,7 @@ export class RestartGroup {
         isTried && instance === this.#instance
       );
       const earlier = new Map(former?.suspects);
-      const still = record.suspects.filter(([name]) => earlier.has(name));
+      const still = record.suspects.filter(([name, digest]) => earlier.get(name) === digest);
       const others = records.filter(({ prefixes }) => prefixes !== this.#prefixes);
       return [...others, { ...record, ...still.length > 0 && { suspects: still } }];
     });
@@ -155,10 +155,12 @@ export class RestartGroup {
     );
   }
 
-  async reportFailure(reason: string, signal: AbortSignal): Promise<void> {
+  /** Keeps the others waiting until this instance is ready. `state` follows its name in messages. */
+  async reportDown(state: string, signal: AbortSignal): Promise<void> {
     const { client, ttlMs } = this.#options;
-    const report = `${this.#label} has failed: ${reason}`;
-    this.#failed ??= await client.register(this.#key(`failed/${this.#instance}`), report, {
+    const report = `${this.#label} ${state}`;
+    if (this.#failed) return await this.#failed.setValue(report, { signal });
+    this.#failed = await client.register(this.#key(`failed/${this.#instance}`), report, {
       ttlMs,
       signal,
       onError: ({ message }) => warn(this.#context, message),

@@ -59,6 +59,8 @@ export class RestartsInTurn {
   #good: Reading | undefined;
   /** The variables from before a halt. With them, this instance stands in for the failed one. */
   #fallback: Reading | undefined;
+  /** Whether this instance has started with variables that no instance had been ready with. */
+  #hasStartedUnproven = false;
   #retrySeconds = RETRY_SECONDS.first;
 
   constructor(context: Context, options: TurnOptions) {
@@ -68,7 +70,8 @@ export class RestartsInTurn {
   }
 
   async run(): Promise<never> {
-    await Promise.all([this.#noteUnprovenChange(), this.#try(this.#tried)]);
+    await this.#noteUnprovenChange();
+    await this.#try(this.#tried);
     while (true) {
       if (this.#good === undefined) await this.#fallBack();
       await (this.#tried === this.#good ? this.#followChange() : this.#recover());
@@ -99,7 +102,7 @@ export class RestartsInTurn {
         `the program has failed, so no other instance restarts: ${failure}`,
       );
       await unregister();
-      return await this.#persist(() => group.reportFailure(failure, signal));
+      return await this.#persist(() => group.reportDown(`has failed: ${failure}`, signal));
     }
     [this.#good, this.#retrySeconds] = [reading, RETRY_SECONDS.max];
     this.#options.environment.accept(reading);
@@ -108,26 +111,34 @@ export class RestartsInTurn {
     printNotice(this.#context, "the program is ready");
   }
 
-  /** Aborts when one of the values that `reading` has brought changes again. */
+  /**
+   * Aborts when one of the values that `reading` has brought changes again. Other changes do not
+   * count, or they could keep a slow program from ever starting.
+   */
   #whenCorrected(reading: Reading, signal: AbortSignal): AbortSignal {
-    const corrected = new AbortController();
-    const suspects = changedNames((this.#good ?? reading).variables, reading.variables);
+    const [corrected, good] = [new AbortController(), this.#good];
+    // An instance that has started during a halt does not know which of its values are new.
+    const suspectsAll = !good && this.#hasStartedUnproven && reading !== this.#fallback;
+    const suspects = changedNames((good ?? reading).variables, reading.variables);
+    const isSuspect = (name: string) => suspectsAll || suspects.includes(name);
     const watch = async () => {
       let last = reading;
-      while (suspects.every((name) => last.variables.get(name) === reading.variables.get(name))) {
+      while (!changedNames(reading.variables, last.variables).some(isSuspect)) {
         last = await this.#options.environment.changedFrom(last, signal);
       }
       corrected.abort();
     };
     // A failure only makes the check take its whole time.
-    if (suspects.length > 0) watch().catch(() => {});
+    if (suspectsAll || suspects.length > 0) watch().catch(() => {});
     return corrected.signal;
   }
 
-  /** A program that hangs with a wrong value would otherwise be down without a word. */
+  /** A program that hangs with a wrong value would otherwise be down unknown to the others. */
   async #noteUnprovenChange(): Promise<void> {
     const { group, first, signal } = this.#options;
     if (await group.rollbackFor(first, signal).catch(() => undefined) === undefined) return;
+    this.#hasStartedUnproven = true;
+    await group.reportDown("is not ready yet", signal).catch(() => {});
     printNotice(
       this.#context,
       "no instance is ready with the newest variables yet; " +

@@ -66,3 +66,12 @@ test("a change that was never tried allows a fallback, and is no suspect", async
   assert.match(`${await objection(other, half)}`, /new Y;/);
   await other.reportReady({ ...GOOD, revision: 5 }, signal);
 });
+
+test("a value that comes with a correction is a suspect too", async (instance) => {
+  const failing = instance("a/");
+  await failing.announce({ good: GOOD, next: at(2, { X: "bad", Y: "1" }) }, signal);
+  const change = { good: GOOD, next: at(3, { X: "2", Y: "bad" }) };
+  await failing.announce(change, signal);
+  assert.match(`${await objection(instance("a/"), change)}`, /new X and Y;/);
+  await failing.reportReady(at(4, { X: "2", Y: "2" }), signal);
+});

@@ -110,7 +110,7 @@ function fakeEnvironment(itemsAt: (revision: number) => Record<string, string>) 
     mayWatch: () => Promise.resolve(true),
     list: ({ prefix, revision }: { prefix: Uint8Array; revision: number }) =>
       Object.entries(itemsAt(revision))
-        .map(([key, value]) => ({ key: utf8(key), value: utf8(value) }))
+        .map(([key, value]) => ({ key: utf8(key), value: utf8(value), revision }))
         .filter(({ key }) => key[0] === prefix[0]),
     async *watch({ from }: { from: number }) {
       state.watchedFrom = from;
@@ -166,4 +166,16 @@ Deno.test("a fallback keeps the present keys of the instance's other prefixes", 
     signal,
   );
   assert.deepEqual(Object.fromEntries(variables), { A: "good", OWN: "new" });
+});
+
+Deno.test("writes of unchanged values keep a batch open too", async () => {
+  const { environment, state, clock, signal } = fakeEnvironment((at) => ({
+    "a/X": at < 2 ? "old" : "new",
+    "a/Y": at < 30 ? "old" : "new",
+  }));
+  await environment.read(signal);
+  const writing = clock.every(100, () => ++state.revision === 30 && writing.cancel());
+  await clock.advance(100);
+  const [next] = await Promise.all([environment.readAfterPause(signal), clock.advance(5_000)]);
+  assert.deepEqual([...next.variables.values()], ["new", "new"]);
 });
