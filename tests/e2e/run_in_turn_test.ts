@@ -133,7 +133,7 @@ clusterTest("deleting the only override ends its halt", { nodes: 1 }, async ({ c
   await t.client.put("b/A", "wrong");
   await process.line(/ended with 3/);
   await t.client.delete("b/A");
-  await until("the last good value", () => starts(process).at(-1) === "start 2");
+  await process.line(/start 1/);
 });
 
 clusterTest(

@@ -32,7 +32,7 @@ clusterTest("keva run --restart restarts once for a batch", { nodes: 1 }, async 
   await cluster.start();
   await using t = setting(cluster);
   const putAll = (value: string) =>
-    t.client.txn({ then: ["a/A", "a/B", "b/C"].map((key) => ({ op: "put", key, value })) });
+    t.client.txn({ then: ["a/A", "a/B", "b/C", "b/D"].map((key) => ({ op: "put", key, value })) });
   await putAll("1");
   const script = `trap 'echo stop $A; exit 3' TERM; echo start $A $B $C; ${WAIT}`;
   const process = t.keva([
@@ -55,7 +55,7 @@ clusterTest("keva run --restart restarts once for a batch", { nodes: 1 }, async 
   await until("the restart", () => starts(process).includes("start 2 2 2"));
 
   // No emptied prefix, ambiguous name or outage ends the program.
-  await t.client.delete("b/C");
+  await t.client.txn({ then: [{ op: "delete-range", prefix: "b/" }] });
   await process.line(/all keys under b.* keeps their variables/);
   await t.client.put("a/B", "4");
   await process.line(/start 2 4 2/);

@@ -37,6 +37,8 @@ export type Reading = {
 /** An earlier revision for some prefixes, which are in hex. */
 export type Rollback = { readonly revision: number; readonly prefixes: ReadonlySet<string> };
 
+type ReadOptions = { readonly revision: number; readonly signal: AbortSignal };
+
 export type KeyEnvironmentOptions = VariableOptions & {
   readonly client: KevaClient;
   readonly prefixes: readonly Uint8Array[];
@@ -70,7 +72,7 @@ export class KeyEnvironment {
       for (const prefix of this.#options.prefixes) {
         all.push(await this.#itemsUnder(prefix, { revision, signal }));
       }
-      [this.#latest, this.#revision] = [this.#readingOf(all, revision), revision];
+      [this.#latest, this.#revision] = [await this.#readingOf(all, { revision, signal }), revision];
       return this.#latest;
     } catch (error) {
       // The next watch begins after this revision, so a read that was cut short must not count.
@@ -104,7 +106,7 @@ export class KeyEnvironment {
       const isNamed = prefixes.has(source.prefix.toHex());
       all.push(isNamed ? await this.#itemsUnder(source.prefix, { revision, signal }) : source);
     }
-    return this.#readingOf(all, revision);
+    return await this.#readingOf(all, { revision, signal });
   }
 
   /**
@@ -125,12 +127,13 @@ export class KeyEnvironment {
     }
   }
 
-  #readingOf(all: PrefixItems[], revision: number): Reading {
-    // A node hides keys that may not be read, so a lost permission looks like a deletion too.
+  async #readingOf(all: PrefixItems[], { revision, signal }: ReadOptions): Promise<Reading> {
     const kept: string[] = [];
     for (const [at, { prefix, items }] of all.entries()) {
       if (items.length > 0 || !this.#hadKeys?.[at]) continue;
-      all[at] = this.#working[at] as PrefixItems;
+      const former = this.#working[at] as PrefixItems;
+      if (await this.#isPlainDeletion(former, signal)) continue;
+      all[at] = former;
       kept.push(
         `all keys under ${printedKey(prefix)} are gone or may not be read, so the program keeps ` +
           "their variables; to drop them, start keva run again",
@@ -144,6 +147,21 @@ export class KeyEnvironment {
     const { variables, warnings } = keyVariables(all, this.#options);
     this.#warnOnce([...kept, ...empty, ...warnings]);
     return { variables, revision, sources: all };
+  }
+
+  /**
+   * Whether an empty prefix has only lost a single key, such as the last override of a host. A list
+   * hides keys that may not be read, so a read of that key tells a deletion from a lost permission.
+   */
+  async #isPlainDeletion(
+    { items: [item, second] }: PrefixItems,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    if (item === undefined || second !== undefined) return item === undefined;
+    return await this.#options.client.get(item.key, { signal }).then(
+      () => true,
+      (error) => error instanceof KevaError && error.status === 403 ? false : Promise.reject(error),
+    );
   }
 
   /** Call it when the program works with a reading. */
@@ -175,7 +193,7 @@ export class KeyEnvironment {
 
   async #itemsUnder(
     prefix: Uint8Array,
-    options: { readonly revision: number; readonly signal: AbortSignal },
+    options: ReadOptions,
   ): Promise<PrefixItems> {
     const { client, isOwn } = this.#options;
     const items = [];

@@ -108,6 +108,27 @@ Deno.test(
 );
 
 Deno.test(
+  "a lost permission does not count as the deletion of an override",
+  LENIENT,
+  () =>
+    withSite(async (site) => {
+      const { directory, endpoint, overrides } = site;
+      await admin(site, "token create a --prefix app/ --out ./a.token", "ca show --out ./own.pem");
+      await admin(site, "policy add p,a,own/,read", "policy add p,a,own/,watch");
+      await admin(site, "put app/A shared", "put own/A mine");
+      const [KEVA_CACERT, KEVA_TOKEN_FILE] = [`${directory}/own.pem`, `${directory}/a.token`];
+      const env = { KEVA_ENDPOINTS: endpoint, KEVA_CACERT, KEVA_TOKEN_FILE };
+      const command = start("run app/ own/ --restart -- x", { ...overrides, env });
+      await command.says("started mine");
+      await admin(site, "policy remove p,a,own/,read", "put app/B 1");
+      await command.says("stopped\nstarted ");
+      assert.equal(command.stdout(), "started mine\nstopped\nstarted mine\n");
+      command.raise("SIGTERM");
+      await command.exit;
+    }),
+);
+
+Deno.test(
   "commands wait for the cluster, outlast rotations, and fail once locked out",
   LENIENT,
   () =>
