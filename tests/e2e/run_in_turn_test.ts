@@ -37,6 +37,22 @@ async function halted(t: ReturnType<typeof setting>, cluster: Cluster) {
   return { start, all, failed, others };
 }
 
+/** One instance, whose program never becomes ready with the newest value. */
+async function hanging(t: ReturnType<typeof setting>, cluster: Cluster) {
+  await cluster.start();
+  await t.client.put("a/A", "1");
+  const start = () =>
+    t.keva([
+      ..."run a/ --one-at-a-time turns --settle 0 --ready-within 3600".split(" "),
+      ...["--ready", "[ $A != hang ]", "--", "sh", "-c", `echo start $A$B; ${WAIT}`],
+    ]);
+  const process = start();
+  await process.line(/is ready/);
+  await t.client.put("a/A", "hang");
+  await process.line(/start hang/);
+  return { process, start };
+}
+
 function allSay(all: readonly RunningProcess[], pattern: RegExp): Promise<unknown> {
   return Promise.all(all.map((one) => one.line(pattern)));
 }
@@ -248,15 +264,8 @@ clusterTest(
   "a correction does not wait for a program that hangs",
   { nodes: 1 },
   async ({ cluster }) => {
-    await cluster.start();
     await using t = setting(cluster);
-    await t.client.put("a/A", "1");
-    const flags = "--one-at-a-time turns --settle 0 --ready-within 3600".split(" ");
-    const command = ["--ready", "[ $A != hang ]", "--", "sh", "-c", `echo start $A$B; ${WAIT}`];
-    const process = t.keva(["run", "a/", ...flags, ...command]);
-    await process.line(/is ready/);
-    await t.client.put("a/A", "hang");
-    await process.line(/start hang/);
+    const { process } = await hanging(t, cluster);
     await t.client.put("a/B", "b");
     await t.client.put("a/A", "2");
     await process.line(/start 2b/);
@@ -271,18 +280,11 @@ clusterTest(
   "an instance that hangs again after its restart holds the others back",
   { nodes: 1 },
   async ({ cluster }) => {
-    await cluster.start();
     await using t = setting(cluster);
-    await t.client.put("a/A", "1");
-    const flags = "--one-at-a-time turns --settle 0 --ready-within 3600".split(" ");
-    const command = ["--ready", "[ $A != hang ]", "--", "sh", "-c", `echo start $A; ${WAIT}`];
-    const first = t.keva(["run", "a/", ...flags, ...command]);
-    await first.line(/is ready/);
-    await t.client.put("a/A", "hang");
-    await first.line(/start hang/);
-    first.signal("SIGTERM");
-    await first.end();
-    const again = t.keva(["run", "a/", ...flags, ...command]);
+    const { process, start } = await hanging(t, cluster);
+    process.signal("SIGTERM");
+    await process.end();
+    const again = start();
     await again.line(/start hang/);
     assert.equal((await Array.fromAsync(t.client.list("turns/failed/"))).length, 1);
     await t.client.put("a/A", "2");
