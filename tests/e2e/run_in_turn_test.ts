@@ -288,10 +288,28 @@ clusterTest(
     await again.line(/start hang/);
     assert.equal((await Array.fromAsync(t.client.list("turns/failed/"))).length, 1);
     await t.client.put("a/A", "2");
-    await again.line(/start 2/);
+    await again.line(/program is ready/);
+    assert.deepEqual(starts(again), ["start hang", "start 2"], "the former value is not needed");
     await until(
       "the end",
       async () => (await Array.fromAsync(t.client.list("turns/"))).length === 0,
     );
+  },
+);
+
+clusterTest(
+  "an instance that starts before the rollout of its values follows their correction",
+  { nodes: 1 },
+  async ({ cluster }) => {
+    await using t = setting(cluster);
+    const { process, start } = await hanging(t, cluster);
+    const record = await t.client.get("turns/unproven");
+    await t.client.delete("turns/unproven");
+    const early = start();
+    await early.line(/start hang/);
+    await t.client.put("turns/unproven", record!.value);
+    await early.line(/no instance is ready with the newest variables/);
+    await t.client.put("a/A", "2");
+    await allSay([process, early], /start 2/);
   },
 );

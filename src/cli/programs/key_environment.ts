@@ -15,6 +15,7 @@ import { watchPermissionWarnings } from "../connect/watch_permission.ts";
 import type { Context } from "../context.ts";
 import { warn } from "../io/messages.ts";
 import { BATCH_MS_MAX, batchesOf, QUIET_MS } from "./batches.ts";
+import { wasLastKeyDeletedAlone } from "./emptied_prefix.ts";
 import {
   changedNames,
   keyVariables,
@@ -127,16 +128,16 @@ export class KeyEnvironment {
     }
   }
 
-  async #readingOf(all: PrefixItems[], { revision, signal }: ReadOptions): Promise<Reading> {
+  async #readingOf(all: PrefixItems[], options: ReadOptions): Promise<Reading> {
     const kept: string[] = [];
     for (const [at, { prefix, items }] of all.entries()) {
       if (items.length > 0 || !this.#hadKeys?.[at]) continue;
-      const former = this.#working[at] as PrefixItems;
-      if (await this.#isPlainDeletion(former, signal)) continue;
-      all[at] = former;
+      if (await this.#isPlainDeletion(at, options)) continue;
+      all[at] = this.#working[at] as PrefixItems;
       kept.push(
         `all keys under ${printedKey(prefix)} are gone or may not be read, so the program keeps ` +
-          "their variables; to drop them, start keva run again",
+          "their variables; restore them all at once with keva revert, or start keva run again " +
+          "to drop them",
       );
     }
     const empty = all.filter(({ items }) => items.length === 0)
@@ -146,22 +147,16 @@ export class KeyEnvironment {
     }
     const { variables, warnings } = keyVariables(all, this.#options);
     this.#warnOnce([...kept, ...empty, ...warnings]);
-    return { variables, revision, sources: all };
+    return { variables, revision: options.revision, sources: all };
   }
 
-  /**
-   * Whether an empty prefix has only lost a single key, such as the last override of a host. A list
-   * hides keys that may not be read, so a read of that key tells a deletion from a lost permission.
-   */
-  async #isPlainDeletion(
-    { items: [item, second] }: PrefixItems,
-    signal: AbortSignal,
-  ): Promise<boolean> {
-    if (item === undefined || second !== undefined) return item === undefined;
-    return await this.#options.client.get(item.key, { signal }).then(
-      () => true,
-      (error) => error instanceof KevaError && error.status === 403 ? false : Promise.reject(error),
-    );
+  /** Whether an empty prefix should lose its variables, as after the last override of a host. */
+  async #isPlainDeletion(at: number, options: ReadOptions): Promise<boolean> {
+    const [working, latest] = [this.#working[at], this.#latest.sources[at]];
+    if (!working?.items.length || !latest?.items.length) return true;
+    const keys = [...working.items, ...latest.items].map(({ key }) => key);
+    const [{ client }, since] = [this.#options, this.#latest.revision];
+    return await wasLastKeyDeletedAlone(client, { ...options, prefix: latest.prefix, keys, since });
   }
 
   /** Call it when the program works with a reading. */

@@ -77,6 +77,10 @@ export class RestartGroup {
     this.#label = registeredKey ? `${printedKey(registeredKey)} (${process})` : process;
   }
 
+  get isDown(): boolean {
+    return this.#failed !== undefined;
+  }
+
   owns(key: Uint8Array): boolean {
     return bytesEqual(key, this.#key("unproven")) ||
       [this.#key("lock/"), this.#key("failed/")]
@@ -179,6 +183,14 @@ export class RestartGroup {
       }));
     await this.#failed?.close();
     this.#failed = undefined;
+  }
+
+  /** The names of the variables with which `reading` is unproven. Later changes do not count. */
+  async suspectsIn(reading: Reading, signal: AbortSignal): Promise<string[]> {
+    return (await this.#unproven(signal)).records.flatMap(({ prefixes, revision, suspects }) => {
+      const isEarlier = prefixes === this.#prefixes && revision <= reading.revision;
+      return suspects.filter((one) => isEarlier || this.#has(reading, one)).map(([name]) => name);
+    });
   }
 
   /** What takes back the unproven changes that `reading` may contain, if there are any. */

@@ -59,8 +59,8 @@ export class RestartsInTurn {
   #good: Reading | undefined;
   /** The variables from before a halt. With them, this instance stands in for the failed one. */
   #fallback: Reading | undefined;
-  /** Whether this instance has started with variables that no instance had been ready with. */
-  #hasStartedUnproven = false;
+  /** Aborted if the variables of the last start were corrected before the program was ready. */
+  #corrected = new AbortController();
   #retrySeconds = RETRY_SECONDS.first;
 
   constructor(context: Context, options: TurnOptions) {
@@ -70,10 +70,10 @@ export class RestartsInTurn {
   }
 
   async run(): Promise<never> {
-    await this.#noteUnprovenChange();
+    await this.#reportIfUnproven(this.#tried);
     await this.#try(this.#tried);
     while (true) {
-      if (this.#good === undefined) await this.#fallBack();
+      if (this.#good === undefined && !this.#corrected.signal.aborted) await this.#fallBack();
       await (this.#tried === this.#good ? this.#followChange() : this.#recover());
     }
   }
@@ -85,15 +85,20 @@ export class RestartsInTurn {
     let registering: Promise<void> | undefined;
     const register = () => registering ??= registration?.resume(signal);
     const unregister = () => registering?.then(() => registration?.end());
+    const corrected = this.#corrected = new AbortController();
     const failure = await supervisor.start(variables, async (ended) => {
       const checked = new AbortController();
-      const outdated = this.#whenCorrected(reading, checked.signal);
+      // If this fails, the check only takes its whole time.
+      const watching = reading === this.#fallback ||
+        this.#untilCorrected(reading, checked.signal).then(() => corrected.abort(), () => {});
       const onAnswer = () => supervisor.isExpectedToEnd || register();
-      const found = await check(variables, ended, onAnswer, outdated).finally(() =>
+      const found = await check(variables, ended, onAnswer, corrected.signal).finally(() =>
         checked.abort()
       );
       // Stopping what the program has left behind may take long, so the key goes meanwhile.
       if (ended.aborted) void unregister();
+      // A report that the instance is down must not arrive after the report that it is ready.
+      await watching;
       return found;
     });
     if (failure) {
@@ -112,38 +117,40 @@ export class RestartsInTurn {
   }
 
   /**
-   * Aborts when one of the values that `reading` has brought changes again. Other changes do not
-   * count, or they could keep a slow program from ever starting.
+   * Resolves when an unproven value of `reading` changes again. Other changes do not count, or they
+   * could keep a slow program from ever starting.
    */
-  #whenCorrected(reading: Reading, signal: AbortSignal): AbortSignal {
-    const [corrected, good] = [new AbortController(), this.#good];
-    // An instance that has started during a halt does not know which of its values are new.
-    const suspectsAll = !good && this.#hasStartedUnproven && reading !== this.#fallback;
-    const suspects = changedNames((good ?? reading).variables, reading.variables);
-    const isSuspect = (name: string) => suspectsAll || suspects.includes(name);
-    const watch = async () => {
-      let last = reading;
-      while (!changedNames(reading.variables, last.variables).some(isSuspect)) {
-        last = await this.#options.environment.changedFrom(last, signal);
-      }
-      corrected.abort();
-    };
-    // A failure only makes the check take its whole time.
-    if (suspectsAll || suspects.length > 0) watch().catch(() => {});
-    return corrected.signal;
+  async #untilCorrected(reading: Reading, signal: AbortSignal): Promise<void> {
+    const suspects = this.#good
+      ? changedNames(this.#good.variables, reading.variables)
+      : await this.#untilKnownAsUnproven(reading, signal);
+    const isSuspect = (name: string) => suspects.includes(name);
+    for (let last = reading; !changedNames(reading.variables, last.variables).some(isSuspect);) {
+      last = await this.#options.environment.changedFrom(last, signal);
+    }
+  }
+
+  /** An instance that has never been ready learns from the others which of its values are new. */
+  async #untilKnownAsUnproven(reading: Reading, signal: AbortSignal): Promise<string[]> {
+    while (true) {
+      const suspects = await this.#reportIfUnproven(reading);
+      if (suspects.length > 0) return suspects;
+      await unlessAborted(sleep(this.#context.ports.clock, HALTED_POLL_MS), signal);
+    }
   }
 
   /** A program that hangs with a wrong value would otherwise be down unknown to the others. */
-  async #noteUnprovenChange(): Promise<void> {
-    const { group, first, signal } = this.#options;
-    if (await group.rollbackFor(first, signal).catch(() => undefined) === undefined) return;
-    this.#hasStartedUnproven = true;
+  async #reportIfUnproven(reading: Reading): Promise<string[]> {
+    const { group, signal } = this.#options;
+    const suspects = await group.suspectsIn(reading, signal).catch(() => []);
+    if (suspects.length === 0 || group.isDown) return suspects;
     await group.reportDown("is not ready yet", signal).catch(() => {});
     printNotice(
       this.#context,
       "no instance is ready with the newest variables yet; " +
         "if the program ends or exceeds --ready-within, it gets the former ones",
     );
+    return suspects;
   }
 
   /** Without this, each reboot during a halt would cost a further instance. */
@@ -171,7 +178,9 @@ export class RestartsInTurn {
     const [{ environment, group, signal }, good] = [this.#options, this.#good];
     const seconds = this.#retrySeconds;
     this.#retrySeconds = Math.min(2 * seconds, RETRY_SECONDS.max);
-    printNotice(this.#context, `the program starts again at the next change, or in ${seconds} s`);
+    if (!this.#corrected.signal.aborted) {
+      printNotice(this.#context, `the program starts again at the next change, or in ${seconds} s`);
+    }
     const due = new AbortController();
     const timer = this.#context.ports.clock.after(seconds * 1000, () => due.abort());
     const next = await environment.changedFrom(this.#tried, AbortSignal.any([signal, due.signal]))

@@ -75,3 +75,14 @@ test("a value that comes with a correction is a suspect too", async (instance) =
   assert.match(`${await objection(instance("a/"), change)}`, /new X and Y;/);
   await failing.reportReady(at(4, { X: "2", Y: "2" }), signal);
 });
+
+test("a change after an instance's start does not make its values suspect", async (instance) => {
+  const [failing, starting] = [instance("a/"), instance("a/")];
+  const next = at(3, { X: "bad", Y: "1" });
+  await failing.announce({ good: GOOD, next }, signal);
+  assert.deepEqual(await starting.suspectsIn(GOOD, signal), []);
+  for (const reading of [{ ...next, revision: 2 }, at(4, { X: "2", Y: "2" })]) {
+    assert.deepEqual(await starting.suspectsIn(reading, signal), ["X"]);
+  }
+  await failing.reportReady(at(4, { X: "2", Y: "2" }), signal);
+});

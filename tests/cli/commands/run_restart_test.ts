@@ -78,7 +78,7 @@ Deno.test("during a halt, variables are read only after a batch has ended", asyn
         : new Promise((_, reject) => signal.addEventListener("abort", reject)),
   };
   const group = {
-    rollbackFor: () => Promise.resolve(),
+    suspectsIn: () => Promise.resolve([]),
     reportReady: () => {},
     postpone: () => {},
     objection: () => (polls++, "another has failed"),
@@ -101,8 +101,11 @@ Deno.test("during a halt, variables are read only after a batch has ended", asyn
   await assert.rejects(running);
 });
 
-/** The prefixes a/ and b/ of a cluster in which `itemsAt` gives the values of each revision. */
-function fakeEnvironment(itemsAt: (revision: number) => Record<string, string>) {
+/**
+ * The prefixes a/ and b/ of a cluster in which `itemsAt` gives the values of each revision, and
+ * revisions are `gapMs` apart.
+ */
+function fakeEnvironment(itemsAt: (revision: number) => Record<string, string>, gapMs = 0) {
   const [given, clock] = [world().context, new VirtualClock()];
   const state = { revision: 1, watchedFrom: 0 };
   const client = {
@@ -112,6 +115,14 @@ function fakeEnvironment(itemsAt: (revision: number) => Record<string, string>) 
       Object.entries(itemsAt(revision))
         .map(([key, value]) => ({ key: utf8(key), value: utf8(value), revision }))
         .filter(({ key }) => key[0] === prefix[0]),
+    *history() {
+      for (let revision = state.revision; revision > 1; revision--) {
+        for (const key of Object.keys(itemsAt(revision - 1))) {
+          if (key in itemsAt(revision)) continue;
+          yield { kind: "delete", key: utf8(key), revision, timeMs: revision * gapMs };
+        }
+      }
+    },
     async *watch({ from }: { from: number }) {
       state.watchedFrom = from;
       yield* [];
@@ -178,4 +189,21 @@ Deno.test("writes of unchanged values keep a batch open too", async () => {
   await clock.advance(100);
   const [next] = await Promise.all([environment.readAfterPause(signal), clock.advance(5_000)]);
   assert.deepEqual([...next.variables.values()], ["new", "new"]);
+});
+
+Deno.test("instances agree on an emptied prefix, whenever they read", async () => {
+  const overrides = [{}, { "b/X": "own", "b/Y": "own" }, { "b/Y": "own" }, {}, {}];
+  for (const [gapMs, wanted] of [[3_000, "shared"], [100, "own"]] as const) {
+    for (const readsAt of [[3, 4], [2, 3, 4]]) {
+      const { environment, state, signal } = fakeEnvironment(
+        (at) => ({ "a/X": "shared", "a/Y": "shared", ...overrides[at] }),
+        gapMs,
+      );
+      environment.accept(await environment.read(signal));
+      for (state.revision of readsAt) {
+        const values = [...(await environment.read(signal)).variables.values()];
+        if (state.revision > 2) assert.deepEqual(values, [wanted, wanted], `${gapMs} ${readsAt}`);
+      }
+    }
+  }
 });
