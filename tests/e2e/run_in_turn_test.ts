@@ -304,12 +304,26 @@ clusterTest(
     await using t = setting(cluster);
     const { process, start } = await hanging(t, cluster);
     const record = await t.client.get("turns/unproven");
-    await t.client.delete("turns/unproven");
+    // The record is still that of an earlier change.
+    await t.client.put("turns/unproven", record!.text().replace('["A",', '["B",'));
     const early = start();
     await early.line(/start hang/);
     await t.client.put("turns/unproven", record!.value);
-    await early.line(/no instance is ready with the newest variables/);
+    // Otherwise the other instance could end the halt before this one has read the record.
+    await process.kill();
     await t.client.put("a/A", "2");
-    await allSay([process, early], /start 2/);
+    await early.line(/start 2/);
   },
 );
+
+clusterTest("a correction ends a fallback that hangs", { nodes: 1 }, async ({ cluster }) => {
+  await using t = setting(cluster);
+  await halted(t, cluster);
+  const process = t.keva([
+    ..."run a/ --one-at-a-time a/turns --settle 0 --ready-within 3600".split(" "),
+    ...["--ready", "[ $A = 2 ]", "--", "sh", "-c", SCRIPT],
+  ], { ME: "w" });
+  await process.line(/start 1/);
+  await t.client.put("a/A", "2");
+  await process.line(/program is ready/);
+});

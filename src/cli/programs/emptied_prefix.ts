@@ -3,13 +3,13 @@
  * lost by accident. The history decides, so that instances agree even if they read at other moments.
  */
 
+import { isLockKey } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import { QUIET_MS } from "./batches.ts";
 
 type Options = {
   readonly prefix: Uint8Array;
-  /** The keys that were variables. Others, such as locks, do not count. */
-  readonly keys: readonly Uint8Array[];
+  readonly isOwn: (key: Uint8Array) => boolean;
   /** A revision at which the prefix had keys, and one at which it has none. */
   readonly since: number;
   readonly revision: number;
@@ -19,23 +19,28 @@ type Options = {
 /** False if no deletion is found, because a lost permission also makes a prefix look empty. */
 export async function wasLastKeyDeletedAlone(
   client: KevaClient,
-  { prefix, keys, since, revision, signal }: Options,
+  { prefix, isOwn, since, revision, signal }: Options,
 ): Promise<boolean> {
-  const known = new Set(keys.map((key) => key.toHex()));
   let lastMs: number | undefined;
   try {
     for await (const change of client.history({ prefix, signal })) {
       if (lastMs === undefined && change.revision <= since) return false;
       if (lastMs !== undefined && lastMs - change.timeMs > QUIET_MS) return true;
       if (change.revision > revision || change.kind !== "delete") continue;
-      if (!known.has(change.key.toHex())) continue;
+      const { key } = change;
+      if (isOwn(key)) continue;
+      const deleted = await client.get(key, { revision: change.revision - 1, signal });
+      if (isLockKey(key, deleted?.lease)) continue;
       if (lastMs !== undefined) return false;
       lastMs = change.timeMs;
     }
     return lastMs !== undefined;
   } catch (error) {
-    // Nodes before 0.3.0 do not have this route.
-    if (error instanceof KevaError && (error.status === 403 || error.status === 404)) return false;
+    if (!(error instanceof KevaError)) throw error;
+    // Nodes before 0.3.0 answer 404, because they do not have the route of the history.
+    if (error.status === 403 || error.status === 404 || error.code === "revisionCompacted") {
+      return false;
+    }
     throw error;
   }
 }

@@ -152,11 +152,15 @@ export class KeyEnvironment {
 
   /** Whether an empty prefix should lose its variables, as after the last override of a host. */
   async #isPlainDeletion(at: number, options: ReadOptions): Promise<boolean> {
-    const [working, latest] = [this.#working[at], this.#latest.sources[at]];
-    if (!working?.items.length || !latest?.items.length) return true;
-    const keys = [...working.items, ...latest.items].map(({ key }) => key);
-    const [{ client }, since] = [this.#options, this.#latest.revision];
-    return await wasLastKeyDeletedAlone(client, { ...options, prefix: latest.prefix, keys, since });
+    const { prefix, items } = this.#working[at] as PrefixItems;
+    if (items.length === 0) return true;
+    const { client, isOwn } = this.#options;
+    // A read during the program's first start may have found the prefix empty already.
+    const since = this.#latest.sources[at]?.items.length ? this.#latest.revision : 0;
+    if (!await wasLastKeyDeletedAlone(client, { ...options, prefix, isOwn, since })) return false;
+    // The answer has to outlast the history.
+    this.#working = this.#working.with(at, { prefix, items: [] });
+    return true;
   }
 
   /** Call it when the program works with a reading. */

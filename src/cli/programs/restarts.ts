@@ -78,7 +78,8 @@ export class RestartsInTurn {
     }
   }
 
-  async #try(reading: Reading): Promise<void> {
+  /** `newest` differs from `reading` during a fallback. */
+  async #try(reading: Reading, newest = reading): Promise<void> {
     const { supervisor, group, registration, check, signal } = this.#options;
     const { variables } = this.#tried = reading;
     // A deployment stops the next instance as soon as this one answers, so callers must know of it.
@@ -88,9 +89,7 @@ export class RestartsInTurn {
     const corrected = this.#corrected = new AbortController();
     const failure = await supervisor.start(variables, async (ended) => {
       const checked = new AbortController();
-      // If this fails, the check only takes its whole time.
-      const watching = reading === this.#fallback ||
-        this.#untilCorrected(reading, checked.signal).then(() => corrected.abort(), () => {});
+      const watching = this.#watchForCorrection(newest, checked.signal);
       const onAnswer = () => supervisor.isExpectedToEnd || register();
       const found = await check(variables, ended, onAnswer, corrected.signal).finally(() =>
         checked.abort()
@@ -117,26 +116,29 @@ export class RestartsInTurn {
   }
 
   /**
-   * Resolves when an unproven value of `reading` changes again. Other changes do not count, or they
-   * could keep a slow program from ever starting.
+   * Aborts `#corrected` when an unproven value of `newest` changes again. Other changes do not count,
+   * or they could keep a slow program from ever starting. A failure only ends this watch.
    */
-  async #untilCorrected(reading: Reading, signal: AbortSignal): Promise<void> {
-    const suspects = this.#good
-      ? changedNames(this.#good.variables, reading.variables)
-      : await this.#untilKnownAsUnproven(reading, signal);
-    const isSuspect = (name: string) => suspects.includes(name);
-    for (let last = reading; !changedNames(reading.variables, last.variables).some(isSuspect);) {
-      last = await this.#options.environment.changedFrom(last, signal);
-    }
-  }
-
-  /** An instance that has never been ready learns from the others which of its values are new. */
-  async #untilKnownAsUnproven(reading: Reading, signal: AbortSignal): Promise<string[]> {
-    while (true) {
-      const suspects = await this.#reportIfUnproven(reading);
-      if (suspects.length > 0) return suspects;
-      await unlessAborted(sleep(this.#context.ports.clock, HALTED_POLL_MS), signal);
-    }
+  async #watchForCorrection(newest: Reading, signal: AbortSignal): Promise<void> {
+    const good = this.#good;
+    const suspects = new Set(changedNames((good ?? newest).variables, newest.variables));
+    let last = newest;
+    const compare = () => {
+      const changed = changedNames(newest.variables, last.variables);
+      if (changed.some((name) => suspects.has(name))) this.#corrected.abort();
+    };
+    const followChanges = async () => {
+      for (;; compare()) last = await this.#options.environment.changedFrom(last, signal);
+    };
+    // An instance that has never been ready learns from the others which of its values are new.
+    const learnSuspects = async () => {
+      while (good === undefined) {
+        for (const name of await this.#reportIfUnproven(newest)) suspects.add(name);
+        compare();
+        await unlessAborted(sleep(this.#context.ports.clock, HALTED_POLL_MS), signal);
+      }
+    };
+    await Promise.allSettled([followChanges(), learnSuspects()]);
   }
 
   /** A program that hangs with a wrong value would otherwise be down unknown to the others. */
@@ -169,7 +171,7 @@ export class RestartsInTurn {
       this.#context,
       `starting with the former variables, of revision ${rollback.revision}`,
     );
-    await this.#try(this.#fallback);
+    await this.#try(this.#fallback, newest);
     // Otherwise the newest variables would count as a change, and be tried again at once.
     if (this.#good === undefined) this.#tried = newest;
   }

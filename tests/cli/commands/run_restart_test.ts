@@ -115,6 +115,7 @@ function fakeEnvironment(itemsAt: (revision: number) => Record<string, string>, 
       Object.entries(itemsAt(revision))
         .map(([key, value]) => ({ key: utf8(key), value: utf8(value), revision }))
         .filter(({ key }) => key[0] === prefix[0]),
+    get: () => Promise.resolve(null),
     *history() {
       for (let revision = state.revision; revision > 1; revision--) {
         for (const key of Object.keys(itemsAt(revision - 1))) {
@@ -206,4 +207,27 @@ Deno.test("instances agree on an emptied prefix, whenever they read", async () =
       }
     }
   }
+});
+
+Deno.test("a key that an instance has never read counts as the last one", async () => {
+  const overrides = [{}, { "b/X": "own", "b/Y": "own" }, { "b/Z": "own" }, {}];
+  const { environment, state, signal } = fakeEnvironment(
+    (at) => ({ "a/X": "shared", ...overrides[at] }),
+    3_000,
+  );
+  environment.accept(await environment.read(signal));
+  state.revision = 3;
+  assert.equal((await environment.read(signal)).variables.get("X"), "shared");
+});
+
+Deno.test("a prefix that is wiped during the first start keeps its variables", async () => {
+  const { environment, state, signal } = fakeEnvironment((at) => ({
+    "a/X": "shared",
+    ...at === 1 && { "b/X": "own", "b/Y": "own" },
+  }));
+  const first = await environment.read(signal);
+  state.revision = 2;
+  await environment.read(signal);
+  environment.accept(first);
+  assert.equal((await environment.read(signal)).variables.get("X"), "own");
 });
