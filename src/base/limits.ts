@@ -241,6 +241,11 @@ export const limits = {
   /** Value files that stay open between reads. More: the least recently used one is closed. */
   openValueFilesMax: 32,
   /**
+   * Further value files that stay open while they are read all the time, because opening one costs as
+   * much as the rest of a read. They only get the descriptors that clients cannot need.
+   */
+  busyValueFilesMax: 1_024,
+  /**
    * Requests that wait for the disk at a time: those that need one call, those that need more, and
    * the calls that each of these has running. More: they wait for their turn.
    */

@@ -35,6 +35,7 @@ export * from "./ports.ts";
 export * from "./printed.ts";
 export * from "./program.ts";
 export * from "./queue.ts";
+export { Renewal } from "./renewal.ts";
 export * from "./remote_reason.ts";
 export * from "./replace_file.ts";
 export * from "./result.ts";

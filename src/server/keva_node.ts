@@ -92,7 +92,12 @@ export class KevaNode {
     if (config.http.clientThreads) log.warn(CLIENT_THREADS_WARNING);
     const reserved = limits.openFilesReserved +
       (config.tls === undefined ? 0 : limits.halfOpenClientsMax);
-    const files = affordable(config.limits.connectionsMax, reserved, ports.process, log);
+    const { busyFilesMax, ...files } = affordable(
+      config.limits.connectionsMax,
+      reserved,
+      ports.process,
+      log,
+    );
     const endpoint = keys && ports.secureNetwork.as(keys.privateKeyPem);
     let privateKey = keys?.privateKeyPem ?? "";
     const backup = backupPlan(options);
@@ -139,7 +144,7 @@ export class KevaNode {
         electionTimeoutMs: config.self.electionTimeoutMs,
         heartbeatIntervalMs: config.timing.heartbeatIntervalMs,
       },
-      storage: config.storage,
+      storage: { ...config.storage, busyFilesMax },
       ...backup && { backup },
       onLoad: (part, step) => loading.read(part, step),
       onHalt: (reason, permanence) => {
@@ -256,20 +261,23 @@ export class KevaNode {
 /**
  * Reduces the number of connections if the limit on open files is low. Clients could otherwise use
  * up all file descriptors, and the node could no longer write to its disk or connect to other
- * nodes.
+ * nodes. Descriptors that clients cannot need go to value files.
  */
 function affordable(
   wanted: number,
   reserved: number,
   process: Process,
   log: Log,
-): ClientConnectionLimit {
-  const spare = process.spareFiles(wanted + reserved);
+): ClientConnectionLimit & { readonly busyFilesMax: number } {
+  const spare = process.spareFiles(wanted + reserved + limits.busyValueFilesMax);
   const connections = Math.max(CONNECTIONS_MIN, spare - reserved);
-  if (connections >= wanted) return { connectionsMax: wanted };
+  if (connections >= wanted) {
+    return { connectionsMax: wanted, busyFilesMax: Math.max(0, spare - reserved - wanted) };
+  }
   const cure = "fewer clients than limits.connections_max: raise the limit on open files";
   log.warn(cure, { connections, wanted });
-  return { connectionsMax: connections, openFilesMax: spare + (process.usage().openFiles ?? 0) };
+  const openFilesMax = spare + (process.usage().openFiles ?? 0);
+  return { connectionsMax: connections, openFilesMax, busyFilesMax: 0 };
 }
 
 /** The schedule and destination of backups, or undefined if none are configured. */

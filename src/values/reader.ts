@@ -8,7 +8,7 @@
 
 import { DiskError, type DiskFile, limits, pooledBytes } from "../base/mod.ts";
 import { valueFileName } from "./file.ts";
-import type { ValueFolder } from "./types.ts";
+import type { ValueFolder, ValueSettings } from "./types.ts";
 
 /** Quick reads may block for half of the time, and for about `burstMs` in a row. */
 const QUICK = { msMax: 1, costFactor: 2, burstMs: 4 };
@@ -21,11 +21,14 @@ const SLOW_COST_FACTOR = 20;
 const EXCUSE = { msMax: 20, quickReads: 50, savedMax: 4 };
 /** A read on another thread also waits for the event loop, so only a long one shows a slow disk. */
 const SLOW_BACKGROUND_MS = 50;
+/** A file counts as busy for this long after a read. */
+const BUSY_MS = 1_000;
 
 export class FileReader {
   readonly #folder: ValueFolder;
   /** Open files that no read uses, from the least to the most recently used. */
-  readonly #idle = new Map<number, DiskFile>();
+  readonly #idle = new Map<number, { readonly handle: DiskFile; readonly readAt: number }>();
+  readonly #busyFilesMax: number;
   /** The time until which the cost of earlier reads lasts. */
   #paidAt: number;
   /** The quick reads that have not excused a slow one yet. */
@@ -33,7 +36,11 @@ export class FileReader {
   /** Changes whenever a file is forgotten, so that a running read does not keep it open. */
   #epoch = 0;
 
-  constructor(folder: ValueFolder, { neverBlocks }: { readonly neverBlocks: boolean }) {
+  constructor(
+    folder: ValueFolder,
+    { neverBlocks, busyFilesMax = 0 }: Pick<ValueSettings, "neverBlocks" | "busyFilesMax">,
+  ) {
+    this.#busyFilesMax = busyFilesMax;
     this.#folder = folder;
     this.#paidAt = neverBlocks ? Infinity : -Infinity;
   }
@@ -66,7 +73,7 @@ export class FileReader {
       handle = this.#take(file);
       const bytes = pooledBytes(length);
       const count = handle.readAt(offset, bytes);
-      this.#keep(file, handle);
+      this.#keep(file, handle, startedAt);
       return count === length ? bytes : undefined;
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
@@ -100,7 +107,7 @@ export class FileReader {
       isReusable = !reopens && epoch === this.#epoch;
       return bytes.subarray(0, count);
     } finally {
-      if (isReusable) this.#keep(file, handle);
+      if (isReusable) this.#keep(file, handle, startedAt);
       else close(handle);
       const ms = clock.now() - startedAt;
       if (ms > SLOW_BACKGROUND_MS) {
@@ -112,7 +119,7 @@ export class FileReader {
   /** Closes `file`, because it is deleted or may have been replaced. */
   forget(file: number): void {
     this.#epoch++;
-    close(this.#idle.get(file));
+    close(this.#idle.get(file)?.handle);
     this.#idle.delete(file);
   }
 
@@ -133,18 +140,21 @@ export class FileReader {
   }
 
   #take(file: number): DiskFile {
-    const handle = this.#idle.get(file);
+    const handle = this.#idle.get(file)?.handle;
     this.#idle.delete(file);
     return handle ?? this.#folder.disk.open(this.pathOf(file), "read");
   }
 
-  #keep(file: number, handle: DiskFile): void {
+  #keep(file: number, handle: DiskFile, readAt: number): void {
     if (this.#idle.has(file)) return close(handle);
-    this.#idle.set(file, handle);
+    this.#idle.set(file, { handle, readAt });
     if (this.#idle.size <= limits.openValueFilesMax) return;
-    const [oldest, oldestHandle] = this.#idle.entries().next().value as [number, DiskFile];
-    this.#idle.delete(oldest);
-    close(oldestHandle);
+    for (const [number, oldest] of this.#idle) {
+      const room = readAt - oldest.readAt < BUSY_MS ? this.#busyFilesMax : 0;
+      if (this.#idle.size <= limits.openValueFilesMax + room) return;
+      this.#idle.delete(number);
+      close(oldest.handle);
+    }
   }
 }
 

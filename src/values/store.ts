@@ -77,7 +77,7 @@ export class ValueStore {
     this.#found = new Set(names.flatMap((name) => valueFileNumber(name) ?? []));
     for (const number of this.#found) this.#nextNumber = Math.max(this.#nextNumber, number + 1);
     this.#cache = new ValueCache(settings.cacheBytes);
-    this.#reader = folder && new FileReader(folder, { neverBlocks: settings.neverBlocks ?? false });
+    this.#reader = folder && new FileReader(folder, settings);
     this.#loader = new ValueLoader({
       hash,
       files: this.#files,

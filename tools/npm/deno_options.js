@@ -9,10 +9,12 @@
  * speed, because few young objects survive a collection. V8 compiles functions in batches; with larger
  * ones, a short command ends before most of them are compiled, which saves 2 ms. The heap may grow by
  * half between full collections instead of fourfold. That saves a busy node 80 MiB, and makes writes take
- * about 8 % more CPU time.
+ * about 8 % more CPU time. Without the last flag, V8 learns from a burst of slow writes to create the
+ * objects of all requests in the old generation, where only full collections free them.
  */
 const HEAP_FLAGS = "--max-old-space-size=4096,--max-semi-space-size=8" +
-  ",--baseline-batch-compilation-threshold=65536,--heap-growing-percent=50";
+  ",--baseline-batch-compilation-threshold=65536,--heap-growing-percent=50" +
+  ",--no-allocation-site-pretenuring";
 
 /**
  * A full collection begins when the buffers have grown by 4 %. By default 64 MiB are enough, so the time

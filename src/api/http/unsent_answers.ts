@@ -1,6 +1,6 @@
 /** Limits the memory for answers that wait for their clients, over all connections and protocols. */
 
-import { type Account, type Clock, limits, Pool } from "../../base/mod.ts";
+import { type Account, type Clock, limits, Pool, Renewal } from "../../base/mod.ts";
 
 /** An HTTP/2 stream or an HTTP/1.1 connection that has something to send. */
 export interface UnsentAnswer {
@@ -19,7 +19,8 @@ export class UnsentAnswers {
   readonly pool: Pool;
   readonly #clock: Pick<Clock, "now">;
   readonly #share: () => number;
-  readonly #counted = new Map<UnsentAnswer, Counted>();
+  #counted = new Map<UnsentAnswer, Counted>();
+  readonly #renewal = new Renewal();
   /** The answers of each account, beginning with the one that has been unread for the longest time. */
   readonly #byAccount = new Map<Account, Set<Counted>>();
 
@@ -73,6 +74,7 @@ export class UnsentAnswers {
   #add(answer: UnsentAnswer): Counted {
     const { account } = answer;
     const counted = { answer, account, bytes: 0, readAt: this.#clock.now() };
+    if (this.#renewal.isDue(this.#counted)) this.#counted = new Map(this.#counted);
     this.#counted.set(answer, counted);
     this.#byAccount.set(account, (this.#byAccount.get(account) ?? new Set<Counted>()).add(counted));
     return counted;

@@ -1,9 +1,12 @@
 /** Limits how many streams of a connection are active at a time. The others wait in order. */
 
+import { Renewal } from "../../base/mod.ts";
+
 export class ConcurrencyLimit<T> {
   readonly #countMax: number;
   readonly #start: (one: T) => void;
-  readonly #active = new Set<T>();
+  #active = new Set<T>();
+  readonly #renewal = new Renewal();
   readonly #waiting = new Set<T>();
 
   constructor(countMax: number, start: (one: T) => void) {
@@ -15,6 +18,7 @@ export class ConcurrencyLimit<T> {
   enter(one: T): void {
     if (this.#active.has(one)) return;
     if (this.#active.size >= this.#countMax) return void this.#waiting.add(one);
+    if (this.#renewal.isDue(this.#active)) this.#active = new Set(this.#active);
     this.#active.add(one);
     this.#start(one);
   }

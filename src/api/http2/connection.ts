@@ -10,7 +10,7 @@
  * `Deno.serve` sends no trailers, which gRPC needs. Both versions of HTTP use the same router.
  */
 
-import { type Account, type Connection, limits } from "../../base/mod.ts";
+import { type Account, type Connection, limits, Renewal } from "../../base/mod.ts";
 import { accountOf, type Caller } from "../../service/mod.ts";
 import { type ConnectionPlace, unknownSender } from "../http/admission.ts";
 import type { ServerContext } from "../http/context.ts";
@@ -70,7 +70,8 @@ export class Http2Connection implements StreamConnectionContext {
   #refused: Response | null = null;
   readonly #reader: FrameReader;
   readonly #hpack = new HpackDecoder();
-  readonly #streams = new Map<number, Stream>();
+  #streams = new Map<number, Stream>();
+  readonly #renewal = new Renewal();
   /** `announced`: a first GOAWAY was sent. `finishing`: new streams are refused. */
   #phase: "open" | "announced" | "finishing" | "lingering" | "closed" = "open";
   #highestStream = 0;
@@ -319,6 +320,7 @@ export class Http2Connection implements StreamConnectionContext {
     const stream = new Stream(id, { request, from }, this);
     stream.isCounted = this.#streams.size >= limits.streamsPerConnectionMin;
     if (stream.isCounted) streams.add(from.account, 1);
+    if (this.#renewal.isDue(this.#streams)) this.#streams = new Map(this.#streams);
     this.#streams.set(id, stream);
     this.#lastAccepted = id;
     this.#idleSince = Infinity;

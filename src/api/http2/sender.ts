@@ -5,7 +5,7 @@
  * Streams that wait take turns, so that a long response does not delay the others.
  */
 
-import { type Connection, EMPTY, NetworkError } from "../../base/mod.ts";
+import { type Connection, EMPTY, NetworkError, Renewal } from "../../base/mod.ts";
 import type { ServerContext } from "../http/context.ts";
 import { isCacheable, type Response } from "../http/response.ts";
 import { Flag, FRAME_PAYLOAD_BYTES_MAX, FrameType, FrameWriter, WINDOW_DEFAULT } from "./frames.ts";
@@ -42,7 +42,8 @@ export class Sender {
   readonly #connection: Connection;
   readonly #context: ServerContext;
   readonly #onBroken: () => void;
-  readonly #waiting = new Set<SendingStream>();
+  #waiting = new Set<SendingStream>();
+  readonly #renewal = new Renewal();
   #batch = new FrameWriter();
   #spare = new FrameWriter();
   #writingBytes = 0;
@@ -96,6 +97,7 @@ export class Sender {
 
   /** Sends the unsent bytes of a stream. Call it again when the stream's window has grown. */
   data(source: SendingStream): void {
+    if (this.#renewal.isDue(this.#waiting)) this.#waiting = new Set(this.#waiting);
     if (source.unsent.length > 0) this.#waiting.add(source);
     this.resume();
   }
@@ -110,8 +112,8 @@ export class Sender {
       if (this.window === 0 || this.#batch.length >= this.#context.limits.responseBatchBytes) {
         return;
       }
-      this.#waiting.delete(source);
-      if (source.sendWindow > 0) this.#sendFrame(source);
+      // `sent` may call `data`, which may replace the set that this loop reads.
+      if (this.#waiting.delete(source) && source.sendWindow > 0) this.#sendFrame(source);
     }
   }
 

@@ -97,6 +97,8 @@ export type NodeOptions = {
     readonly snapshotEntries: number;
     /** How fast the data directory is reread in the background to find damage. Has a default. */
     readonly scrubBytesPerSecond?: number;
+    /** The file descriptors that are left for value files that are read all the time. */
+    readonly busyFilesMax?: number;
     /** How much of the log is kept in memory. Only tests set this. */
     readonly logMemoryBytes?: number | undefined;
     /** Whether every read of a value file is made on another thread. Only tests set this. */

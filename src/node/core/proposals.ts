@@ -7,7 +7,7 @@
  * second case holds because terms never decrease along the log.
  */
 
-import { err, limits, ok } from "../../base/mod.ts";
+import { err, limits, ok, Renewal } from "../../base/mod.ts";
 import type { Outcome } from "../../kv/mod.ts";
 import type { Entry, Index, NodeId, Position, Term } from "../../raft/mod.ts";
 import { failures } from "./failures.ts";
@@ -18,6 +18,7 @@ type Proposal = { readonly term: Term; readonly submission: SubmittedCommand };
 
 export class Proposals {
   #proposals = new Map<Index, Proposal>();
+  readonly #renewal = new Renewal();
   #bytes = 0;
   #total = 0;
   /** The term of the last applied entry. */
@@ -48,6 +49,7 @@ export class Proposals {
       // If an older proposal still waits at this index, its entry was truncated from this log.
       // Another node may still have that entry and commit it, so its outcome is unknown.
       this.#take(index)?.submission.settle(err(failures.outcomeLost(null)));
+      if (this.#renewal.isDue(this.#proposals)) this.#proposals = new Map(this.#proposals);
       this.#proposals.set(index++, { term: first.term, submission });
       this.#bytes += submission.command.length;
     }

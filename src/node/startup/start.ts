@@ -63,11 +63,12 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
   let failure: StorageError | undefined;
   let formers!: FormerHistories;
   const loader = new StateLoader(options);
-  const { segmentBytes, neverBlocks } = options.storage;
+  const { segmentBytes, busyFilesMax, neverBlocks } = options.storage;
   const memoryBytes = memoryOf(options.storage, ports.process) ?? Infinity;
   const values = {
     fileBytes: Math.min(segmentBytes, limits.valueFileBytesMax),
     cacheBytes: cacheBytesOf(options),
+    busyFilesMax,
     neverBlocks,
   };
   const opened = await openDataDirectory({

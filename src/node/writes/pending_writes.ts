@@ -9,7 +9,7 @@
  *   sent before it was restarted, so frame numbers are never reused after a restart.
  */
 
-import { BoundedQueue, err, Histogram, limits } from "../../base/mod.ts";
+import { BoundedQueue, err, Histogram, limits, Renewal } from "../../base/mod.ts";
 import type { ForwardedCommands } from "../../peers/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import { failures } from "../core/failures.ts";
@@ -47,6 +47,7 @@ export class PendingWrites {
     (submission) => submission.command.length,
   );
   #forwarded = new Map<number, ForwardedFrame>();
+  readonly #renewal = new Renewal();
   #lastId: number;
   #forwardedCount = 0;
   #forwardedBytes = 0;
@@ -97,6 +98,9 @@ export class PendingWrites {
       if (!send(leader, { id, deadlineMs, commands })) {
         for (const submission of submissions) this.putBack(submission, leader);
         return;
+      }
+      if (this.#renewal.isDue(this.#forwarded, submissions.length)) {
+        this.#forwarded = new Map(this.#forwarded);
       }
       this.#forwarded.set(id, { to: leader, submissions });
       this.frameCommands.observe(submissions.length);

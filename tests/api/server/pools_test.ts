@@ -192,6 +192,7 @@ const UNSHARED: Record<string, string> = {
     unwrittenValueBytesMax scrubBytesPerSecond`,
   "a cache, whose loss costs only time": `
     knownTokensMax knownCallersMax clientChainsRememberedMax valueCacheBytes openValueFilesMax
+    busyValueFilesMax
     historyMemoryBytes`,
   "a queue for the disk or another node, which serves all in the order of their arrival": `
     shortValueReadsMax longValueReadsMax parallelValueReadsMax valueRepairsMax`,
