@@ -179,6 +179,11 @@ export interface Disk {
   /** Identifies the file system that holds `path`. Absent if there is only one file system. */
   deviceOf?(path: string): number;
   /**
+   * A text that changes with the file, or undefined unless `path` is a regular file. It follows no
+   * link. Two changes within one tick of the file system's clock may give the same text.
+   */
+  versionOf?(path: string): string | undefined;
+  /**
    * Asynchronous file access, which only `TimeLimitedFiles` uses, for paths outside the data
    * directory. Absent if the synchronous methods can never hang.
    */

@@ -2,15 +2,22 @@
 
 import {
   bytesEqual,
+  type Disk,
   FileCopies,
   ignoreDiskError,
   limits,
   type Log,
   type Timer,
 } from "../base/mod.ts";
+import { EMPTY_AUTHORIZED_KEYS_PATH } from "../config/mod.ts";
 import type { HostContext } from "./context.ts";
 
 const WATCH_INTERVAL_MS = 500;
+
+type Watched = {
+  readonly groups: readonly (readonly string[])[];
+  readonly dataDirectory: string;
+};
 
 export class FileChangeReloader {
   readonly #context: HostContext;
@@ -20,10 +27,13 @@ export class FileChangeReloader {
   #reload: (() => void) | undefined;
 
   /** Watches each group of paths separately, so that a hanging read does not block the rest. */
-  constructor(context: HostContext, log: Log, groups: readonly (readonly string[])[]) {
+  constructor(context: HostContext, log: Log, { groups, dataDirectory }: Watched) {
     this.#context = context;
-    this.#groups = groups.filter((paths) => paths.length > 0)
-      .map((paths) => new WatchedFiles(context, log, paths));
+    this.#groups = groups.map((paths) =>
+      paths.filter((path) => path !== EMPTY_AUTHORIZED_KEYS_PATH)
+    )
+      .filter((paths) => paths.length > 0)
+      .map((paths) => new WatchedFiles(context, log, { paths, dataDirectory }));
     this.#stopSignal = context.onSignal("SIGHUP", () => this.#reload?.());
   }
 
@@ -57,8 +67,19 @@ class WatchedFiles {
   /** The last content of each file. It is undefined for a file that could not be read. */
   #seen: readonly (Uint8Array | undefined)[] = [];
   #isLooking = false;
+  /** Absent if a file is outside the data directory, where even a look at it may hang. */
+  readonly #disk: Disk | undefined;
+  /** The versions at the last two reads. One is too few, as a change may follow in the same tick. */
+  #versions: readonly (string | undefined)[] = [undefined, undefined];
 
-  constructor({ ports }: HostContext, log: Log, paths: readonly string[]) {
+  constructor(
+    { ports }: HostContext,
+    log: Log,
+    { paths, dataDirectory }: { readonly paths: readonly string[]; readonly dataDirectory: string },
+  ) {
+    const folder = dataDirectory.replace(/\/+$/, "");
+    const isInside = (path: string) => path.replace(/\/+[^/]+$/, "") === folder;
+    this.#disk = paths.every(isInside) ? ports.disk : undefined;
     this.#log = log;
     this.#paths = paths;
     this.#copies = new FileCopies(ports, () => paths.map((path) => ({ path })));
@@ -66,7 +87,7 @@ class WatchedFiles {
 
   /** Whether a file has changed since the last call. False while that call is still running. */
   async haveChanged(): Promise<boolean> {
-    if (this.#isLooking) return false;
+    if (this.#isLooking || !this.#needsRead()) return false;
     this.#isLooking = true;
     await this.#copies.refreshPatiently(this.#log);
     this.#isLooking = false;
@@ -78,5 +99,14 @@ class WatchedFiles {
       const then = before[at];
       return now && then ? !bytesEqual(now, then) : now !== then;
     });
+  }
+
+  /** A read takes a thread, which would cost an idle node 10 MiB and a quarter of its CPU time. */
+  #needsRead(): boolean {
+    const each = this.#paths.map((path) => this.#disk?.versionOf?.(path));
+    const version = each.includes(undefined) ? undefined : each.join(" ");
+    const isSame = version !== undefined && this.#versions.every((one) => one === version);
+    this.#versions = [this.#versions[1], version];
+    return !isSame || this.#seen.includes(undefined);
   }
 }

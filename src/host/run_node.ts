@@ -51,11 +51,10 @@ export async function runNode(
   context: HostContext,
   { flags, config, log, hooks }: RunNodeOptions,
 ): Promise<void> {
-  const reloader = new FileChangeReloader(context, log, [
-    watchedKeyFiles(context, config, flags),
-    tlsFiles(config.tls),
-    config.access.policy,
-  ]);
+  const reloader = new FileChangeReloader(context, log, {
+    groups: [watchedKeyFiles(context, config, flags), tlsFiles(config.tls), config.access.policy],
+    dataDirectory: config.workingDirectory,
+  });
   try {
     // The files are read before `serve` handles signals, so Ctrl-C works even if a read hangs.
     await reloader.prepare();

@@ -75,6 +75,12 @@ export function nativeDisk(): Disk {
     syncDirectory: (path) => syncDirectory(path, (options) => Deno.openSync(path, options)),
     lock,
     deviceOf: (path) => guard(path, "stat", () => Deno.statSync(path).dev),
+    versionOf(path) {
+      const info = tryOrUndefined(() => Deno.lstatSync(path));
+      // Programs can set the time of modification, but not `ctime`.
+      if (!info?.isFile || !info.ctime) return undefined;
+      return [info.ino, info.size, info.mtime?.getTime(), info.ctime.getTime()].join();
+    },
     freeBytes: (path) =>
       guard(path, "stat file system", () => {
         const { bavail, bsize } = nodeFs().statfsSync(path);
