@@ -97,6 +97,7 @@ function groups(): Record<string, readonly (readonly [what: string, limit: strin
         shared(l.connectionsMax, l.connectionsPerAddressMax),
       ],
       ["open files that clients cannot use", count(l.openFilesReserved)],
+      ["further open files for values, if clients cannot need them", count(l.busyValueFilesMax)],
       ["TLS handshakes under load", shared(l.halfOpenClientsMax, l.halfOpenClientsPerAddressMax)],
       ["handshakes on the peer port", shared(l.halfOpenLinksMax, l.halfOpenLinksPerAddressMax)],
       [
