@@ -31,13 +31,16 @@ export class Intervals {
     const slackMs = mayWait ? intervalMs / 2 : 0;
     const interval = { intervalMs, slackMs, run, dueAt: this.#clock.now() + intervalMs };
     this.#all.add(interval);
-    this.#setTimer();
-    return { cancel: () => void (this.#all.delete(interval) && this.#setTimer()) };
+    this.#setTimer(Math.min(this.#wakeAt, interval.dueAt + slackMs));
+    return { cancel: () => this.#cancel(interval) };
   };
 
-  #setTimer(): void {
-    let wakeAt = Infinity;
-    for (const { dueAt, slackMs } of this.#all) wakeAt = Math.min(wakeAt, dueAt + slackMs);
+  /** Each watch has an interval, so looking for the next one here would make a mass close slow. */
+  #cancel(interval: Interval): void {
+    if (this.#all.delete(interval) && this.#all.size === 0) this.#setTimer(Infinity);
+  }
+
+  #setTimer(wakeAt: number): void {
     if (wakeAt === this.#wakeAt) return;
     this.#timer?.cancel();
     [this.#timer, this.#wakeAt] = [undefined, wakeAt];
@@ -49,13 +52,16 @@ export class Intervals {
     // The runtime counts in whole milliseconds, so its timer may fire a little early.
     const now = Math.max(this.#clock.now(), this.#wakeAt);
     const due: Interval[] = [];
+    let wakeAt = Infinity;
     for (const one of this.#all) {
-      if (one.dueAt > now) continue;
-      one.dueAt = (one.dueAt + one.intervalMs > now ? one.dueAt : now) + one.intervalMs;
-      due.push(one);
+      if (one.dueAt <= now) {
+        one.dueAt = (one.dueAt + one.intervalMs > now ? one.dueAt : now) + one.intervalMs;
+        due.push(one);
+      }
+      wakeAt = Math.min(wakeAt, one.dueAt + one.slackMs);
     }
     [this.#timer, this.#wakeAt] = [undefined, Infinity];
-    this.#setTimer();
+    this.#setTimer(wakeAt);
     // One may cancel another.
     for (const one of due) if (this.#all.has(one)) one.run();
   }

@@ -29,3 +29,12 @@ Deno.test("alone, such a timer is late by half an interval", async () => {
   await clock.advance(600);
   assert.deepEqual(wakeUps, [300, 500]);
 });
+
+Deno.test("cancelling many timers does not look for the next one each time", () => {
+  const counts = { set: 0, cancelled: 0 };
+  const after = () => (counts.set++, { cancel: () => void counts.cancelled++ });
+  const { every } = new Intervals({ now: () => 0, after });
+  const timers = Array.from({ length: 1_000 }, (_, at) => every(100 + at, () => {}));
+  for (const timer of timers) timer.cancel();
+  assert.deepEqual(counts, { set: 1, cancelled: 1 });
+});
