@@ -2,6 +2,7 @@
 
 import {
   bytesEqual,
+  type CopiedFile,
   type Disk,
   FileCopies,
   ignoreDiskError,
@@ -16,8 +17,12 @@ const WATCH_INTERVAL_MS = 500;
 
 type Watched = {
   readonly groups: readonly (readonly string[])[];
+  /** A wrong mode makes a node refuse these files, so its correction is a change too. */
+  readonly secrets: readonly (string | undefined)[];
   readonly dataDirectory: string;
 };
+
+type Content = { readonly bytes: Uint8Array; readonly permissions: string };
 
 export class FileChangeReloader {
   readonly #context: HostContext;
@@ -27,13 +32,13 @@ export class FileChangeReloader {
   #reload: (() => void) | undefined;
 
   /** Watches each group of paths separately, so that a hanging read does not block the rest. */
-  constructor(context: HostContext, log: Log, { groups, dataDirectory }: Watched) {
+  constructor(context: HostContext, log: Log, { groups, ...options }: Watched) {
     this.#context = context;
     this.#groups = groups.map((paths) =>
       paths.filter((path) => path !== EMPTY_AUTHORIZED_KEYS_PATH)
     )
       .filter((paths) => paths.length > 0)
-      .map((paths) => new WatchedFiles(context, log, { paths, dataDirectory }));
+      .map((paths) => new WatchedFiles(context, log, { paths, ...options }));
     this.#stopSignal = context.onSignal("SIGHUP", () => this.#reload?.());
   }
 
@@ -62,10 +67,10 @@ export class FileChangeReloader {
 /** Detects changed files by their content, because some changes keep the modification time. */
 class WatchedFiles {
   readonly #log: Log;
-  readonly #paths: readonly string[];
+  readonly #files: readonly CopiedFile[];
   readonly #copies: FileCopies;
   /** The last content of each file. It is undefined for a file that could not be read. */
-  #seen: readonly (Uint8Array | undefined)[] = [];
+  #seen: readonly (Content | undefined)[] = [];
   #isLooking = false;
   /** Absent if a file is outside the data directory, where even a look at it may hang. */
   readonly #disk: Disk | undefined;
@@ -75,14 +80,16 @@ class WatchedFiles {
   constructor(
     { ports }: HostContext,
     log: Log,
-    { paths, dataDirectory }: { readonly paths: readonly string[]; readonly dataDirectory: string },
+    { paths, secrets, dataDirectory }: Omit<Watched, "groups"> & {
+      readonly paths: readonly string[];
+    },
   ) {
     const folder = dataDirectory.replace(/\/+$/, "");
     const isInside = (path: string) => path.replace(/\/+[^/]+$/, "") === folder;
     this.#disk = paths.every(isInside) ? ports.disk : undefined;
     this.#log = log;
-    this.#paths = paths;
-    this.#copies = new FileCopies(ports, () => paths.map((path) => ({ path })));
+    this.#files = paths.map((path) => ({ path, isSecret: secrets.includes(path) }));
+    this.#copies = new FileCopies(ports, () => this.#files);
   }
 
   /** Whether a file has changed since the last call. False while that call is still running. */
@@ -92,18 +99,22 @@ class WatchedFiles {
     await this.#copies.refreshPatiently(this.#log);
     this.#isLooking = false;
     const before = this.#seen;
-    this.#seen = this.#paths.map((path) =>
-      ignoreDiskError(() => this.#copies.read(path, limits.copiedFileBytesMax))
+    this.#seen = this.#files.map(({ path, isSecret }) =>
+      ignoreDiskError(() => ({
+        bytes: this.#copies.read(path, limits.copiedFileBytesMax),
+        permissions: isSecret ? JSON.stringify(this.#copies.permissions(path)) : "",
+      }))
     );
     return this.#seen.some((now, at) => {
       const then = before[at];
-      return now && then ? !bytesEqual(now, then) : now !== then;
+      if (!now || !then) return now !== then;
+      return !bytesEqual(now.bytes, then.bytes) || now.permissions !== then.permissions;
     });
   }
 
   /** A read takes a thread, which would cost an idle node 10 MiB and a quarter of its CPU time. */
   #needsRead(): boolean {
-    const each = this.#paths.map((path) => this.#disk?.versionOf?.(path));
+    const each = this.#files.map(({ path }) => this.#disk?.versionOf?.(path));
     const version = each.includes(undefined) ? undefined : each.join(" ");
     const isSame = version !== undefined && this.#versions.every((one) => one === version);
     this.#versions = [this.#versions[1], version];

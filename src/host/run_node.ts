@@ -5,7 +5,7 @@ import type { KevaClient } from "../client/mod.ts";
 import { type Config, tlsFiles } from "../config/mod.ts";
 import type { ConfigFlags } from "./config_file.ts";
 import type { HostContext, NodeStartOptions, RunningNode } from "./context.ts";
-import { loadNodeKeys, watchedKeyFiles } from "./node_keys.ts";
+import { keyPath, loadNodeKeys, watchedKeyFiles } from "./node_keys.ts";
 import { FileChangeReloader } from "./reloader.ts";
 import { loadNodeTls } from "./tls_files.ts";
 
@@ -53,6 +53,7 @@ export async function runNode(
 ): Promise<void> {
   const reloader = new FileChangeReloader(context, log, {
     groups: [watchedKeyFiles(context, config, flags), tlsFiles(config.tls), config.access.policy],
+    secrets: [keyPath(config), config.tls?.privateKey],
     dataDirectory: config.workingDirectory,
   });
   try {

@@ -10,7 +10,7 @@ import { until } from "../support/wait.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
 
 /** Watches `name` in a new data directory, which has the file `key` and a `link` to it. */
-async function watching(name: string) {
+async function watching(name: string, { isSecret = false } = {}) {
   const dataDirectory = await Deno.makeTempDir();
   const key = `${dataDirectory}/key`;
   Deno.writeTextFileSync(key, "1");
@@ -23,6 +23,7 @@ async function watching(name: string) {
   const groups = [[`${dataDirectory}/${name}`, "/dev/null"]];
   const reloader = new FileChangeReloader({ ...context, ports }, new MemoryLog(), {
     groups,
+    secrets: isSecret ? groups.flat() : [],
     dataDirectory,
   });
   await reloader.prepare();
@@ -59,4 +60,11 @@ Deno.test("a file behind a link is read each time, because it may be elsewhere",
     await t.clock.advance(10_000);
     assert.equal(t.seen.reads, 21, name);
   }
+});
+
+Deno.test("a corrected mode of a secret causes a reload", async () => {
+  using t = await watching("link", { isSecret: true });
+  Deno.chmodSync(t.key, 0o400);
+  await t.clock.advance(10_000);
+  assert.equal(t.seen.reloads, 1);
 });

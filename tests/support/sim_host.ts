@@ -160,6 +160,7 @@ export class SimHost {
       ...disk.sizeBytes && { sizeBytes: disk.sizeBytes.bind(disk) },
       freed: () => this.#passed(undefined),
       deviceOf: () => 0,
+      versionOf: () => undefined,
       background: this.#backgroundOver(disk.background ?? asBackground(disk)),
     };
   }
