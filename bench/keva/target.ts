@@ -1,6 +1,6 @@
 /** A cluster of the compiled binary on this machine with default settings, and its load generator. */
 
-import { BINARY, Cluster } from "../../tests/e2e/support/cluster.ts";
+import { BINARY, Cluster, type Node } from "../../tests/e2e/support/cluster.ts";
 import type { HttpClient } from "../../tests/e2e/support/http.ts";
 import { keysFor } from "../../tests/e2e/support/keys.ts";
 import { member } from "../../tests/e2e/support/members.ts";
@@ -51,7 +51,7 @@ class KevaTarget implements Target {
   readonly #cluster: Cluster;
   /** Absent without TLS. It is filled at the first start. */
   readonly #caCerts?: string[];
-  readonly #relays: Relay[] = [];
+  readonly #relays = new Map<Node, { readonly port: number; readonly relay: Relay }>();
   #lacksToken: boolean;
   #token: string | undefined;
   readonly #generator: LoadProcess;
@@ -69,14 +69,8 @@ class KevaTarget implements Target {
       nodes: alone ? 1 : 3,
       settings: settings.includes("connections_") ? settings : `${MANY_CLIENTS}${settings}`,
       ...this.#caCerts && { tls: { caCerts: this.#caCerts } },
+      ...roundTripMs !== undefined && { dialed: (_, to) => this.#relayPort(to, roundTripMs) },
     });
-    if (roundTripMs !== undefined) {
-      for (const node of this.#cluster.nodes) {
-        const to = freePorts(1)[0]!;
-        node.launcher = ["env", `KEVA_NETWORK_LISTEN_PEER_PORT=${to}`];
-        this.#relays.push(new Relay({ from: node.peerPort, to, roundTripMs }));
-      }
-    }
     const script = isGrpc ? "../etcd/load.ts" : "./load.ts";
     this.#generator = new LoadProcess(new URL(script, import.meta.url).href);
     this.#lacksToken = secure === true;
@@ -134,6 +128,18 @@ class KevaTarget implements Target {
 
   async stop(): Promise<void> {
     await Promise.all([this.#generator.stop(), this.#cluster.close()]);
-    await Promise.all(this.#relays.splice(0).map((relay) => relay.close()));
+    const closed = [...this.#relays.values()].map(({ relay }) => relay.close());
+    this.#relays.clear();
+    await Promise.all(closed);
+  }
+
+  /** All other nodes reach `node` through one relay, which the first call starts. */
+  #relayPort(node: Node, roundTripMs: number): number {
+    const known = this.#relays.get(node);
+    if (known) return known.port;
+    const port = freePorts(1)[0]!;
+    const relay = new Relay({ from: port, to: node.peerPort, roundTripMs });
+    this.#relays.set(node, { port, relay });
+    return port;
   }
 }

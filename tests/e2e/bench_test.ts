@@ -4,8 +4,10 @@ import assert from "node:assert/strict";
 import type { Report } from "../../bench/report.ts";
 import { workloadName } from "../../bench/workload.ts";
 import { ROOT } from "../../tools/paths.ts";
+import { testWith } from "../support/needs.ts";
 import { BINARY } from "./support/cluster.ts";
 import { output } from "./support/process.ts";
+import { releasedBinary, releaseNeeds } from "./support/release.ts";
 
 /** One row or experiment of each kind. */
 const NAMES = [
@@ -41,6 +43,31 @@ Deno.test("bench: short rounds print a table and JSON, and remove their files", 
     await Deno.remove(directory, { recursive: true });
   }
 });
+
+testWith(
+  "bench: --against puts a delay between the nodes of a release too",
+  releaseNeeds("d692573"),
+  async () => {
+    const directory = await Deno.makeTempDir({ prefix: "keva-bench-" });
+    const json = `${directory}/report.json`;
+    try {
+      const { code, stderr } = await bench(
+        ...[
+          "--against",
+          await releasedBinary("d692573"),
+          "--only",
+          "^30 ms apart, writes, 1 client",
+        ],
+        ...["--rounds", "1", "--seconds", "1", "--keys", "200", "--json", json, "--dir", directory],
+      );
+      assert.equal(code, 0, stderr);
+      const { details }: Report = JSON.parse(await Deno.readTextFile(json));
+      assert.deepEqual(details.map(({ p50Ms }) => p50Ms.median >= 30), [true, true]);
+    } finally {
+      await Deno.remove(directory, { recursive: true });
+    }
+  },
+);
 
 function check(report: Report): void {
   assert.deepEqual(report.details.map(({ workload }) => workloadName(workload)), NAMES);
