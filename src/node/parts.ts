@@ -138,6 +138,7 @@ export function createParts(
   const context: NodeContext = {
     ...{ node, self, clock, log, directory, raft, replica, links, level, halt, isStopped },
     state: () => applier.kv,
+    activity: () => applier.applied + reads.begun,
     origin: () => originOf({ node, registry, raft }),
     input: (act) => loop.input(act),
     execute: (command, at) => refusal() ?? loop.execute(command, at),

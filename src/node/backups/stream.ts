@@ -13,7 +13,7 @@ import { backupIdOf } from "./backup_id.ts";
  * valid and not ahead of Raft's log (`Applier.isInLogOf`).
  */
 export function streamBackup(context: NodeContext, onClose: () => void): Backup {
-  const { clock, directory, node, raft, state } = context;
+  const { directory, node, raft, state } = context;
   const ref = raft.snapshotAt(state().applied);
   const snapshotData = state().freeze();
   const head = { cluster: directory.identity.cluster, ref, level: snapshotData.level };
@@ -27,7 +27,7 @@ export function streamBackup(context: NodeContext, onClose: () => void): Backup 
     ...backupId !== origin && { backupId },
     revision: snapshotData.applied,
     frames: snapshotFrames(node.ports.hash, head, { blocks, digest: snapshotData.digest }),
-    pause: pauseWhenBusy(clock, () => state().applied),
+    pause: pauseWhenBusy(context),
     close() {
       snapshotData.close();
       onClose();

@@ -38,6 +38,8 @@ export type NodeContext = LoopControl & {
   readonly level: ClusterFormatLevel;
   /** Returns the applied state. Do not keep it: installing a snapshot replaces the object. */
   readonly state: () => KvState;
+  /** A number that grows with each write and each linearizable read. */
+  readonly activity: () => number;
   readonly replica: ReplicaState;
   /** The unique id of the cluster. Null while it is being founded. */
   readonly origin: () => string | null;

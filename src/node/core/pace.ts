@@ -1,6 +1,7 @@
 /** Pauses long background work, so that it takes at most a quarter of the node's time. */
 
 import type { Clock } from "../../base/mod.ts";
+import type { NodeContext } from "./context.ts";
 
 const PAUSE_SHARE = 3;
 /** Pauses grow with the duration of a step. This cap lets work finish on a very slow disk too. */
@@ -32,30 +33,29 @@ export class Pacer {
   }
 }
 
-/** A node counts as busy for this long after a write. */
+/** A node counts as busy for this long after a request. */
 const BUSY_MS = 100;
-/** While no client writes, background work yields to the event loop at this interval. */
+/** Without requests, background work yields to the event loop at this interval. */
 const TURN_MS = 2;
 
 /**
- * Returns a function for background work to await between steps. While clients write, it sleeps
- * like {@link Pacer}. Otherwise it only yields to the event loop now and then. To detect writes it
- * calls `writes`, which must return a number that changes with each write. `signal` ends a sleep, so
- * that work for which a stop does not wait leaves no timer behind.
+ * Returns a function for background work to await between steps. While clients read or write, it
+ * sleeps like {@link Pacer}, because a request takes several turns of the event loop and would wait
+ * for the work in each. Otherwise it only yields now and then. `signal` ends a sleep, so that work
+ * for which a stop does not wait leaves no timer behind.
  */
 export function pauseWhenBusy(
-  clock: Clock,
-  writes: () => number,
+  { clock, activity }: Pick<NodeContext, "clock" | "activity">,
   { hasTinySteps = false, signal }: { hasTinySteps?: boolean; signal?: AbortSignal } = {},
 ): () => Promise<void> {
-  let seen = writes();
+  let seen = activity();
   let busyUntil = -Infinity;
   let resumedAt = clock.now();
   return async () => {
     const now = clock.now();
     // A sleep takes a millisecond or more, which would make such steps many times slower.
     if (hasTinySteps && now - resumedAt < TURN_MS) return;
-    if (writes() !== seen) [seen, busyUntil] = [writes(), now + BUSY_MS];
+    if (activity() !== seen) [seen, busyUntil] = [activity(), now + BUSY_MS];
     if (now < busyUntil) await rest(clock, now - resumedAt, signal);
     else if (now - resumedAt >= TURN_MS) await clock.yield();
     else return;

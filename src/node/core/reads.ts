@@ -23,12 +23,18 @@ export class Reads {
   /** The waiting batches of reads, oldest first. Their read indexes never decrease. */
   #batches: Batch[] = [];
   #count = 0;
+  #begun = 0;
   #catchUp: Omit<Batch, "readers"> | null = null;
   /** The sizes of the completed read batches, for the metrics. */
   readonly batchReads = Histogram.ofBatches();
 
   get count(): number {
     return this.#count;
+  }
+
+  /** The number of reads since the start. */
+  get begun(): number {
+    return this.#begun;
   }
 
   /**
@@ -45,6 +51,7 @@ export class Reads {
       this.#batches.push(batch);
     }
     this.#count++;
+    this.#begun++;
     const readers = batch.readers;
     return new Promise((settle) => readers.push({ deadlineAt, settle }));
   }

@@ -142,7 +142,7 @@ export class HistoryFetcher {
     const { clock, time, replica, isStopped } = this.#context;
     const [{ history, values }, erasedUntil] = [state, ERASURE.revision(state)];
     const { signal } = this.#closed;
-    const rest = pauseWhenBusy(clock, () => state.applied, { hasTinySteps: true, signal });
+    const rest = pauseWhenBusy(this.#context, { hasTinySteps: true, signal });
     const pause = async () => {
       await rest();
       return (await values.room({ waitsForSpace: false })).ok && !isStopped() && !state.isClosed &&

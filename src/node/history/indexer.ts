@@ -38,10 +38,10 @@ export class HistoryIndexer {
   }
 
   async #work(state: KvState): Promise<boolean> {
-    const { clock, isStopped, historyLimits } = this.#context;
+    const { isStopped, historyLimits } = this.#context;
     const { history, history: { index }, values } = state;
     const { signal } = this.#closed;
-    const rest = pauseWhenBusy(clock, () => state.applied, { hasTinySteps: true, signal });
+    const rest = pauseWhenBusy(this.#context, { hasTinySteps: true, signal });
     const pause = () => rest().then(() => !isStopped() && !state.isClosed);
     const pauseToWrite = async () =>
       (await values.room({ waitsForSpace: false })).ok && await pause() &&

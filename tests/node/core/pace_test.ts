@@ -2,23 +2,45 @@
 
 import assert from "node:assert/strict";
 import { Pacer, pauseWhenBusy } from "../../../src/node/core/pace.ts";
+import { SimCluster } from "../../support/sim_cluster.ts";
+import { valueOf } from "../../support/value_of.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 
-Deno.test("pauseWhenBusy() rests three times as long as it worked, but only after writes", async () => {
+async function restAfter(
+  clock: VirtualClock,
+  pause: () => Promise<void>,
+  workedMs: number,
+): Promise<number> {
+  clock.stall(workedMs);
+  const from = clock.now();
+  let isOver = false;
+  void pause().then(() => isOver = true);
+  await clock.until(() => isOver);
+  return clock.now() - from;
+}
+
+Deno.test("pauseWhenBusy() rests three times as long as it worked, but only after requests", async () => {
   const clock = new VirtualClock();
   let writes = 0;
-  const pause = pauseWhenBusy(clock, () => writes);
-  const restAfter = async (workedMs: number) => {
-    clock.stall(workedMs);
-    const from = clock.now();
-    let isOver = false;
-    void pause().then(() => isOver = true);
-    await clock.until(() => isOver);
-    return clock.now() - from;
-  };
-  assert.equal(await restAfter(5), 0);
+  const pause = pauseWhenBusy({ clock, activity: () => writes });
+  assert.equal(await restAfter(clock, pause, 5), 0);
   writes++;
-  assert.deepEqual([await restAfter(5), await restAfter(1), await restAfter(200)], [15, 3, 0]);
+  assert.deepEqual([
+    await restAfter(clock, pause, 5),
+    await restAfter(clock, pause, 1),
+    await restAfter(clock, pause, 200),
+  ], [15, 3, 0]);
+});
+
+Deno.test("a node's background work also gives way to clients that only read", async () => {
+  const cluster = await SimCluster.started({ nodes: 1 });
+  const [{ clock }, node] = [cluster, cluster.node("n1")];
+  await cluster.put("n1", "a", "1");
+  const { pause, close } = valueOf(node.backup());
+  assert.equal(await restAfter(clock, pause, 5), 0);
+  valueOf(await cluster.wait(node.linearize(clock.now() + 1_000)));
+  assert.ok(await restAfter(clock, pause, 5) >= 15);
+  close();
 });
 
 Deno.test("Pacer gets a quarter of the time, also if each pause lasts a whole busy turn", async () => {
@@ -41,7 +63,7 @@ Deno.test("Pacer gets a quarter of the time, also if each pause lasts a whole bu
 Deno.test("pauseWhenBusy() leaves no timer behind after its signal", async () => {
   const [clock, closed] = [new VirtualClock(), new AbortController()];
   let [writes, ended] = [0, 0];
-  const pause = pauseWhenBusy(clock, () => writes++, { signal: closed.signal });
+  const pause = pauseWhenBusy({ clock, activity: () => writes++ }, { signal: closed.signal });
   clock.stall(10);
   void pause().then(() => ended++).then(pause).then(() => ended++);
   closed.abort();
