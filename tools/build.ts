@@ -7,7 +7,7 @@ import manifest from "../package.json" with { type: "json" };
 import { bundle, BUNDLE_INPUTS, MAIN_MODULE } from "./bundle.ts";
 import { taskFlags } from "./command_line.ts";
 import { libraryOf, writeLauncher } from "./launcher.ts";
-import { FLAGS, PERMISSIONS, V8_FLAG_OF_DENO_2_7, withV8Flag } from "./npm/deno_options.js";
+import { FLAGS, forDeno27, PERMISSIONS } from "./npm/deno_options.js";
 import { fingerprint, restrictUmask, ROOT } from "./paths.ts";
 import {
   compilerOf,
@@ -128,7 +128,7 @@ type Compiler = { deno: string; denort: string | undefined; flags: string[] };
 
 async function compilerFor(runtime: Runtime): Promise<Compiler> {
   const isOld = versionsOf(runtime).deno.startsWith("2.7.");
-  const flags = isOld ? withV8Flag(DENO_FLAGS, V8_FLAG_OF_DENO_2_7) : DENO_FLAGS;
+  const flags = isOld ? forDeno27(DENO_FLAGS) : DENO_FLAGS;
   return { denort: await fileOf(runtime), deno: await compilerOf(runtime), flags };
 }
 

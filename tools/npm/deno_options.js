@@ -7,14 +7,19 @@
  * By default the heap limit depends on the memory of the machine (2 or 4 GiB). A fixed one makes Keva's
  * limits for data valid on every machine. Semi-spaces of 8 MiB save about 60 MiB of memory at the same
  * speed, because few young objects survive a collection. V8 compiles functions in batches; with larger
- * ones, a short command ends before most of them are compiled, which saves 2 ms. The heap may grow by
- * half between full collections instead of fourfold. That saves a busy node 80 MiB, and makes writes take
- * about 8 % more CPU time. Without the last flag, V8 learns from a burst of slow writes to create the
- * objects of all requests in the old generation, where only full collections free them.
+ * ones, a short command ends before most of them are compiled, which saves 2 ms. Without the last flag,
+ * V8 learns from a burst of slow writes to create the objects of all requests in the old generation,
+ * where only full collections free them.
  */
 const HEAP_FLAGS = "--max-old-space-size=4096,--max-semi-space-size=8" +
-  ",--baseline-batch-compilation-threshold=65536,--heap-growing-percent=50" +
-  ",--no-allocation-site-pretenuring";
+  ",--baseline-batch-compilation-threshold=65536,--no-allocation-site-pretenuring";
+
+/**
+ * The garbage that may pile up between full collections grows with the square root of the rate at which
+ * it is made. V8's default takes 30 MiB more for a node that writes small values. A fixed share of the
+ * heap that saves as much makes writes of large values take up to twice the CPU time.
+ */
+const GARBAGE_FLAGS = "--sqrt-allocation-limits,--sqrt-allocation-limits-factor=30";
 
 /**
  * A full collection begins when the buffers have grown by 4 %. By default 64 MiB are enough, so the time
@@ -24,15 +29,21 @@ const HEAP_FLAGS = "--max-old-space-size=4096,--max-semi-space-size=8" +
 const BUFFER_FLAGS = "--external-memory-max-growing-factor=1.04" +
   ",--enforce-global-heap-limit,--maximum-global-heap-limit-factor=1024";
 
-/** The V8 of Deno 2.7 needs this for the flags above. Later ones always do it, and refuse the flag. */
-export const V8_FLAG_OF_DENO_2_7 = "--external-memory-accounted-in-global-limit";
-
 /**
  * For `deno compile` and `deno run`. No file in the working directory configures Deno. The datagram
  * socket for systemd (src/platform/process/systemd.ts) needs `--unstable-net`.
  */
 export const FLAGS = ["--quiet", "--no-config", "--no-lock", "--no-check", "--no-prompt"]
-  .concat("--unstable-net", `--v8-flags=${HEAP_FLAGS},${BUFFER_FLAGS}`);
+  .concat("--unstable-net", `--v8-flags=${HEAP_FLAGS},${GARBAGE_FLAGS},${BUFFER_FLAGS}`);
+
+/**
+ * Adapts the flags to Deno 2.7. Its V8 lacks `GARBAGE_FLAGS`, and has to be told to count buffers.
+ * @param {readonly string[]} flags
+ */
+export function forDeno27(flags) {
+  const own = "--heap-growing-percent=100,--external-memory-accounted-in-global-limit";
+  return flags.map((flag) => flag.replace(GARBAGE_FLAGS, own));
+}
 
 /**
  * Adds a flag of V8 to the flags of Deno.
