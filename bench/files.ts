@@ -1,4 +1,4 @@
-/** Measures the files of nodes, and takes them out of the page cache. */
+/** Measures the files of nodes, and puts them into the page cache or takes them out. */
 
 import { printed } from "../tests/e2e/support/process.ts";
 import type { Target } from "./target.ts";
@@ -32,6 +32,22 @@ export function spaceBytesOf(path: string): number {
 export async function writtenBytesOf({ directory }: Target): Promise<number> {
   await printed("sync", { args: ["--file-system", directory] });
   return deviceBytesOf(directory);
+}
+
+/**
+ * Reads the files of `target` into the page cache. Some virtual machines drop unused pages within
+ * seconds, which would favour a system that reads all its files in the background.
+ */
+export function preload({ directory }: Target): void {
+  const part = new Uint8Array(1024 * 1024);
+  for (const { path } of filesIn(directory)) {
+    try {
+      using file = Deno.openSync(path);
+      while (file.readSync(part) !== null) continue;
+    } catch (error) {
+      if (!(error instanceof Deno.errors.NotFound)) throw error;
+    }
+  }
 }
 
 /**

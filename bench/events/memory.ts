@@ -2,6 +2,7 @@
 
 import type { Goal } from "../comparison.ts";
 import { figureOf } from "../figures.ts";
+import { preload } from "../files.ts";
 import { fill, inTurn, measure } from "../measure.ts";
 import type { Target } from "../target.ts";
 import { usageOf } from "../usage.ts";
@@ -57,6 +58,7 @@ async function read(
 ): Promise<void> {
   const data = { ...size.data, keys: scaled(size, stage).keys };
   const workload = { data, readShare: 1, clients: 64, hot: false, perSecond: null };
+  preload(target);
   const sample = await measure(target, { workload, warmupMs: 1_000, measureMs: 2_000 });
   const faults = Object.keys(sample.errors);
   if (faults.length > 0) throw new Error(`reads of ${target.name} failed: ${faults.join(", ")}`);

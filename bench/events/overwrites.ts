@@ -1,7 +1,7 @@
 /** Measures data like that of Kubernetes: values of 4 KiB, which are overwritten at random. */
 
 import { atMost, type Goal, type Series } from "../comparison.ts";
-import { evict, spaceBytesOf, writtenBytesOf } from "../files.ts";
+import { evict, preload, spaceBytesOf, writtenBytesOf } from "../files.ts";
 import { untilIdle } from "../measure.ts";
 import type { Load, Shape, Target, TargetName } from "../target.ts";
 import { peakBytesOf, resetPeak } from "../usage.ts";
@@ -124,6 +124,7 @@ async function measure(target: Target, size: Size, stage: Stage): Promise<Figure
       await writer.overwrite(Math.min(1, WRITES_BEFORE_RESTART * stage.scale / writer.keys));
       return { "restart, s": await restartSeconds() };
     });
+    preload(target);
     await untilIdle([target]);
     await repeat(async () => {
       const load = await writer.read(500);
