@@ -14,6 +14,7 @@ import {
   DiskError,
   err,
   FileCopies,
+  limits,
   listenFailureText,
   NetworkError,
   ok,
@@ -149,12 +150,18 @@ function httpOptions(
   { connectionsMax }: ClientConnectionLimit,
 ): Omit<HttpOptions, "network" | "service"> {
   const { connectionsPerAddressMax } = config.limits;
+  const memoryBytes = config.storage.memoryBytes ?? ports.process.memoryLimitBytes?.() ?? Infinity;
+  const { share, bytesMin } = limits.bodiesInMemory;
+  const bodyBytesInFlightMax = Math.min(
+    limits.bodyBytesInFlightMax,
+    Math.max(bytesMin, Math.floor(share * memoryBytes)),
+  );
   return {
     dated: true,
     clock: ports.clock,
     log,
     address: listenAddresses(config).clients,
-    limits: { connectionsMax, connectionsPerAddressMax },
+    limits: { connectionsMax, connectionsPerAddressMax, bodyBytesInFlightMax },
     hosts: config.nodes.flatMap(({ identity, address }) => [identity, address])
       .concat(config.http.hosts),
     sharedHosts: config.http.hosts,

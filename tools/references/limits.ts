@@ -104,7 +104,12 @@ function groups(): Record<string, readonly (readonly [what: string, limit: strin
         "running requests",
         `${count(l.runningRequestsMax)} per caller; ${l.pipelinedRequestsMax} per connection`,
       ],
-      ["request bodies", size(l.bodyBytesInFlightMax)],
+      [
+        "request bodies",
+        `a fifth of the memory, from ${size(l.bodiesInMemory.bytesMin)} to ${
+          size(l.bodyBytesInFlightMax)
+        }`,
+      ],
       [
         "on public routes",
         `${l.publicRequestsMax} requests per address; ${
@@ -120,7 +125,9 @@ function groups(): Record<string, readonly (readonly [what: string, limit: strin
       ],
       [
         "HTTP/2 bodies above 64 KiB at once",
-        `${Math.floor(l.bodyBytesInFlightMax * l.longBodiesShare / l.valueBytesMax)}, but always ` +
+        `up to ${
+          Math.floor(l.bodyBytesInFlightMax * l.longBodiesShare / l.valueBytesMax)
+        }, but always ` +
         `${l.longBodiesPerConnectionMin} per connection`,
       ],
     ],

@@ -3,7 +3,7 @@
  * grows as bytes arrive.
  */
 
-import { assert, copyIfSmallView, EMPTY, NO_ACCOUNT } from "../../base/mod.ts";
+import { assert, copyIfSmallView, EMPTY, freeBytes, NO_ACCOUNT } from "../../base/mod.ts";
 import { type HttpError, refusal } from "./errors.ts";
 import type { BodyMemoryBudget, BodySender } from "./body_memory.ts";
 import { UNKNOWN_BODY_LENGTH } from "./request.ts";
@@ -33,6 +33,8 @@ export class BodyBuffer {
   #exact = true;
   /** The bytes reserved for the current body, and for earlier bodies that are not yet answered. */
   #reserved: [BodySender, number][] = [];
+  /** How many entries of `#reserved` belong to earlier bodies. */
+  #earlier = 0;
   #sender = UNKNOWN_SENDER;
 
   constructor(memory: BodyMemoryBudget) {
@@ -42,6 +44,7 @@ export class BodyBuffer {
   start(bodyLength: number, bytesMax: number, sender = UNKNOWN_SENDER): void {
     assert(this.#length === 0, "one body at a time");
     this.#sender = sender;
+    this.#earlier = this.#reserved.length;
     this.#bytesMax = bytesMax;
     this.#exact = bodyLength !== UNKNOWN_BODY_LENGTH;
     this.#lengthMax = this.#exact ? Math.min(bodyLength, bytesMax) : bytesMax;
@@ -83,6 +86,23 @@ export class BodyBuffer {
     if (this.#reserved.length === 0) return;
     for (const [sender, bytes] of this.#reserved) this.#memory.release(sender, bytes);
     this.#reserved = [];
+    this.#earlier = 0;
+  }
+
+  /**
+   * Drops a refused body. If its memory stayed reserved while the client sends the rest, all other
+   * uploads would be refused half way too.
+   */
+  discard(): void {
+    for (const [sender, bytes] of this.#reserved.splice(this.#earlier)) {
+      this.#memory.release(sender, bytes);
+    }
+    this.#freeArray();
+    [this.#bytes, this.#capacity, this.#length] = [EMPTY, 0, 0];
+  }
+
+  #freeArray(): void {
+    if (this.#bytes.length >= FIRST_BYTES_MAX) freeBytes(this.#bytes);
   }
 
   #grow(needed: number): HttpError | null {
@@ -100,6 +120,7 @@ export class BodyBuffer {
       ? new Uint8Array(ROOM_BYTES + this.#lengthMax).subarray(ROOM_BYTES)
       : new Uint8Array(capacity);
     larger.set(this.#bytes.subarray(0, this.#length));
+    this.#freeArray();
     this.#bytes = larger;
     return null;
   }

@@ -230,7 +230,9 @@ export class RequestReader implements Request {
       if (found === "done") break;
       const { dataStart, dataEnd } = this.#decoder;
       const refused = this.#gathered.append(this.#buffer, dataStart, dataEnd);
-      if (refused !== null) return this.#fail(refused);
+      if (refused === null) continue;
+      this.#gathered.discard();
+      return this.#fail(refused);
     }
     return this.#complete(this.#gathered.take());
   }

@@ -20,9 +20,16 @@ const DELAY_MS = 2_000;
 /**
  * When to force a garbage collection. V8 does not know the node's memory limit, so it may collect
  * too late. A collection is forced if less than `leftBytes` of memory is free, and the heap has
- * grown by at least `garbageBytes` and by at least the fraction `garbageShare`.
+ * grown by at least `garbageBytes` and by at least the fraction `garbageShare`. It is also forced
+ * if the buffers have changed by `bufferBytes` between two looks: large values are then passing
+ * through so quickly that V8 would let 100 MiB of them pile up.
  */
-const TIGHT = { leftBytes: 192 * 1024 * 1024, garbageBytes: 12 * 1024 * 1024, garbageShare: 1 / 4 };
+const TIGHT = {
+  leftBytes: 192 * 1024 * 1024,
+  garbageBytes: 12 * 1024 * 1024,
+  garbageShare: 1 / 4,
+  bufferBytes: 8 * 1024 * 1024,
+};
 /**
  * The native allocator keeps freed buffers, so the JavaScript heap cannot use their memory. It is
  * told to release them when the process exceeds `share` of its memory limit and has grown by
@@ -33,7 +40,8 @@ const FULL = { share: 1 / 2, grownBytes: 32 * 1024 * 1024, intervalMs: 2_000 };
 const SHRINKING = { from: 0.7, to: 0.85, shareMin: 1 / 4 };
 /** A node is at rest if it has used less than `cpuShare` of a core for `ms`. */
 const REST = { ms: 5_000, cpuShare: 0.1 };
-const LOOK_MS = { tight: 100, usual: 1_000 };
+/** Large writes can fill `leftBytes` within a second, so a node with less room looks more often. */
+const LOOK = { tightMs: 100, usualMs: 1_000, leftBytes: 512 * 1024 * 1024 };
 /** How long the memory limit is cached. It rarely changes, and is slow to read. */
 const LIMIT_KEPT_MS = 10_000;
 
@@ -57,10 +65,12 @@ export class MemoryReleaseScheduler {
   #returnAt = 0;
   /** Estimates the heap without garbage: its smallest size since the last forced collection. */
   #liveHeapBytes = Infinity;
+  /** The size of all buffers at the last look. */
+  #bufferBytes = 0;
 
   /** When the present period of `REST.ms` began, and the CPU time until then. */
   #period = { at: -Infinity, cpuSeconds: 0 };
-  /** The lowest resident size of the process since memory was last returned for its growth. */
+  /** The lowest resident size of the process since memory was last returned at rest. */
   #restingBytes = Infinity;
 
   /** `memoryBytes` overrides the memory limit that the system reports. */
@@ -117,7 +127,6 @@ export class MemoryReleaseScheduler {
       grownBytes >= FULL.grownBytes;
     if (!isDue) return;
     [this.#returnAt, this.#residentBytesMin] = [nowMs + FULL.intervalMs, residentBytes];
-    this.#restingBytes = residentBytes;
     this.#ports.process.returnMemory?.();
   }
 
@@ -139,17 +148,21 @@ export class MemoryReleaseScheduler {
       this.#limit = { bytes, until: nowMs + LIMIT_KEPT_MS };
     }
     const usage = process.usage();
-    const { residentBytes, heapBytes } = usage;
+    const { residentBytes, heapBytes, bufferBytes } = usage;
     this.#returnAtRest(usage, nowMs);
     const usedShare = residentBytes / this.#limit.bytes;
     const pressure = (usedShare - SHRINKING.from) / (SHRINKING.to - SHRINKING.from);
     this.#bufferShare = 1 - (1 - SHRINKING.shareMin) * Math.min(1, Math.max(0, pressure));
     this.#returnIfGrown(residentBytes, nowMs);
-    const isTight = this.#limit.bytes - residentBytes < TIGHT.leftBytes;
-    this.#lookAt = nowMs + (isTight || usedShare > FULL.share ? LOOK_MS.tight : LOOK_MS.usual);
+    const leftBytes = this.#limit.bytes - residentBytes;
+    this.#lookAt = nowMs +
+      (leftBytes < LOOK.leftBytes || usedShare > FULL.share ? LOOK.tightMs : LOOK.usualMs);
     const liveBytes = this.#liveHeapBytes = Math.min(this.#liveHeapBytes, heapBytes);
     const garbageBytesMax = Math.max(TIGHT.garbageBytes, TIGHT.garbageShare * liveBytes);
-    if (!isTight || heapBytes - liveBytes < garbageBytesMax) return;
+    const hasGarbage = heapBytes - liveBytes >= garbageBytesMax ||
+      Math.abs(bufferBytes - this.#bufferBytes) >= TIGHT.bufferBytes;
+    this.#bufferBytes = bufferBytes;
+    if (leftBytes >= TIGHT.leftBytes || !hasGarbage) return;
     this.#liveHeapBytes = heapBytes;
     process.collectGarbage?.();
   }

@@ -142,6 +142,24 @@ Deno.test("BodyMemory refuses beyond its bound and asserts what is released", ()
   assert.throws(() => memory.release(sender, 1), AssertionError);
 });
 
+Deno.test("an upload that is refused half way leaves its memory to the others", async () => {
+  const harness = await Harness.start({
+    valueBytesMax: 300_000,
+    limits: { bodyBytesInFlightMax: 400_000 },
+  });
+  const put = request("PUT /v1/storage/key/a", [], "x".repeat(300_000));
+  const [begin, rest] = [put.slice(0, 70_000), put.slice(70_000)];
+  // Many clients read the answer, and close, only after they have sent the whole body.
+  const [first, second] = [await harness.connect("client", false), await harness.connect()];
+  assert.deepEqual([await first.exchange(begin), await second.exchange(begin)], ["", ""]);
+  await first.exchange(rest.slice(0, -1));
+  assert.deepEqual(statuses(await second.exchange(rest)), [200]);
+  first.startReading();
+  await harness.clock.advance(10);
+  assert.deepEqual(statuses(first.take()), [503]);
+  await harness.stop();
+});
+
 Deno.test("serveHttp() refuses bodies with 503 before memory runs out", async () => {
   const harness = await Harness.start({ limits: { bodyBytesInFlightMax: 1500 } });
   const open = gate(harness);

@@ -53,13 +53,29 @@ Deno.test("MemoryReturn has garbage collected early, but only when little memory
   assert.equal(collectionsAfter(400, [200, 200, 240, 200]), 2, "objects that stay cause only one");
 });
 
+Deno.test("On a small node, a burst of large values is collected within a few ticks", () => {
+  const collections = [384, 4_096].map((limitMib) => {
+    const clock = new VirtualClock();
+    let [count, usage] = [0, usageOf(0, 0)];
+    const process = { usage: () => usage, collectGarbage: () => count++ };
+    const memory = new MemoryReleaseScheduler({ clock, process }, limitMib * MIB);
+    for (const bufferMib of [0, 120, 180, 130, 130, 131]) {
+      usage = { ...usageOf(100 + bufferMib, 30), bufferBytes: bufferMib * MIB };
+      clock.stall(100);
+      memory.tick({ sizeBytes: 0, applied: 0 }, 0);
+    }
+    return count;
+  });
+  assert.deepEqual(collections, [3, 0]);
+});
+
 Deno.test("Near the memory limit, buffers shrink, and freed memory is returned after growth", () => {
   const clock = new VirtualClock();
   let [returns, usage] = [0, usageOf(0, 0)];
   const process = { usage: () => usage, returnMemory: () => returns++ };
   const memory = new MemoryReleaseScheduler({ clock, process }, 1_000 * MIB);
   const seen = [200, 450, 600, 610, 775, 900, 600].map((residentMib) => {
-    usage = usageOf(residentMib, 0);
+    usage = { ...usageOf(residentMib, 0), cpuSeconds: usage.cpuSeconds + 2 };
     clock.stall(2_000);
     memory.tick({ sizeBytes: 0, applied: 1 }, 0);
     return `${returns} ${memory.bufferShare.toFixed(3)}`;
@@ -84,6 +100,22 @@ Deno.test("MemoryReturn acts once when a node that has grown comes to rest", () 
   assert.equal(returnsAfter(200, 1), 0, "the node is busy");
   assert.equal(returnsAfter(200, 0.02), 1);
   assert.equal(returnsAfter(210, 0.02), 1, "it has hardly grown");
+});
+
+Deno.test("Memory that was returned during a burst is returned again at rest", () => {
+  const clock = new VirtualClock();
+  let [returns, usage] = [0, usageOf(0, 0)];
+  const process = { usage: () => usage, returnMemory: () => returns++ };
+  const memory = new MemoryReleaseScheduler({ clock, process }, 400 * MIB);
+  const seen = [[100, 1], [250, 1], [250, 0], [250, 0]].map(([residentMib, cpuShare]) => {
+    for (let second = 0; second < 30; second++) {
+      usage = { ...usageOf(residentMib!, 0), cpuSeconds: usage.cpuSeconds + cpuShare! };
+      clock.stall(1_000);
+      memory.tick({ sizeBytes: 0, applied: 0 }, 0);
+    }
+    return returns;
+  });
+  assert.deepEqual(seen, [0, 1, 2, 2]);
 });
 
 Deno.test("MemoryReturn acts once after a start that has loaded much data", () => {
