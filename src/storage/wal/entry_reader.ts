@@ -63,6 +63,11 @@ export class EntryReader {
   readonly #options: ReaderOptions;
   /** The segment range that was last read for the state machine, which applies it bit by bit. */
   #cached: LoadedSpan | undefined;
+  /**
+   * The range whose later entries a follower needs next. A frame can hold many messages, and each
+   * would otherwise read all of it, and keep that copy in memory until it is sent.
+   */
+  #sending: LoadedSpan | undefined;
   /** `find` has seen that the log begins at this index or later. */
   #firstIndex: Index = 0;
 
@@ -77,7 +82,9 @@ export class EntryReader {
     for (const span of spansOf(this.#options.segments, from)) {
       // Entries are applied in order, so byte ranges before the cached one are skipped.
       if (isForApply && this.#cached !== undefined && isBefore(span, this.#cached)) continue;
-      const { entries, fault } = isForApply ? this.#loadCached(span) : this.#load(span);
+      const { entries, fault } = isForApply
+        ? this.#loadCached(span)
+        : this.#loadToSend(span, from + terms.length);
       for (const entry of entries) {
         const { length } = found;
         if (entry.index === from + length && entry.term === terms[length]) found.push(entry);
@@ -125,9 +132,17 @@ export class EntryReader {
 
   #loadCached(span: Span): LoadedSpan {
     const last = this.#cached;
-    if (last?.firstSequence === span.firstSequence && last.end === span.end) return last;
+    if (last !== undefined && isSame(last, span)) return last;
     const loaded = this.#load(span);
     return this.#cached = { ...loaded, entries: loaded.entries.map(withOwnLongPayload) };
+  }
+
+  #loadToSend(span: Span, next: Index): LoadedSpan {
+    const last = this.#sending;
+    const loaded = last !== undefined && isSame(last, span) ? last : this.#load(span);
+    const hasMore = loaded.fault === undefined && (loaded.entries.at(-1)?.index ?? 0) >= next;
+    this.#sending = hasMore ? loaded : undefined;
+    return loaded;
   }
 
   #load(span: Span): LoadedSpan {
@@ -178,6 +193,10 @@ function* spansOf(segments: readonly Segment[], from: Index): Generator<Span> {
       offset = end;
     }
   }
+}
+
+function isSame(one: Span, other: Span): boolean {
+  return one.firstSequence === other.firstSequence && one.end === other.end;
 }
 
 function isBefore(one: Span, other: Span): boolean {

@@ -78,3 +78,15 @@ Deno.test("Wal.read() finds entries to apply that were stored since its last cal
     assert.deepEqual(value(directory.wal.read(one.index, [1], "apply")), [one]);
   }
 });
+
+Deno.test("Wal.read() reads a long frame once for all the messages that it fills", async () => {
+  const directory = await openOn(new SimDisk());
+  const log = Array.from({ length: 8 }, (_, at) => entry(at + 1, 1, `${at}`.padEnd(100_000)));
+  await appendAll(directory, [write(1, { entries: log })]);
+  const sent = log.flatMap((one) => read(directory, [one]));
+  assert.deepEqual(sent, log);
+  const buffers = new Set(sent.map(({ payload }) => payload.buffer));
+  assert.equal(buffers.size, 1);
+  const [again] = read(directory, log.slice(0, 1)) as [Entry];
+  assert.ok(!buffers.has(again.payload.buffer), "the frame is not kept after its last entry");
+});
