@@ -7,7 +7,13 @@ import { type Account, type Clock, limits, Pool } from "../../base/mod.ts";
 import { refusal, type ServiceError } from "../errors.ts";
 import type { Scheduler } from "./scheduler.ts";
 
-type Waiter = { readonly bytes: number; admit(): void };
+/**
+ * A write that has waited for this share of its time lets newer ones go first. In a long queue, all
+ * would otherwise start just before their deadline, and time out while their values fill the log.
+ */
+const LATE_SHARE = 3 / 4;
+
+type Waiter = { readonly bytes: number; readonly lateAt: number; admit(): void };
 
 export class WriteQueue {
   readonly pool = new Pool("writes", limits.writeBytesMax);
@@ -32,7 +38,8 @@ export class WriteQueue {
       return null;
     }
     return new Promise((settle) => {
-      const timer = this.#clock.after(deadlineAt - this.#clock.now(), () => {
+      const now = this.#clock.now();
+      const timer = this.#clock.after(deadlineAt - now, () => {
         this.#remove(account, waiter);
         this.pool.countRefusal();
         settle(refusal("overloaded", this.pool.shortageFor(account)));
@@ -41,7 +48,7 @@ export class WriteQueue {
         timer.cancel();
         settle(null);
       };
-      const waiter = { bytes, admit };
+      const waiter = { bytes, admit, lateAt: now + LATE_SHARE * (deadlineAt - now) };
       this.#waiting.set(account, own.add(waiter));
     });
   }
@@ -51,12 +58,18 @@ export class WriteQueue {
     const smallestFirst = [...this.#waiting]
       .sort(([a], [b]) => this.pool.heldBy(a) - this.pool.heldBy(b));
     for (const [next, waiters] of smallestFirst) {
-      for (const waiter of waiters) {
-        if (!this.#hasRoom(next)) break;
-        this.#remove(next, waiter);
-        this.pool.add(next, waiter.bytes);
-        waiter.admit();
-      }
+      const now = this.#clock.now();
+      this.#admit(next, waiters.values().filter(({ lateAt }) => now < lateAt));
+      this.#admit(next, waiters);
+    }
+  }
+
+  #admit(account: Account, waiters: Iterable<Waiter>): void {
+    for (const waiter of waiters) {
+      if (!this.#hasRoom(account)) return;
+      this.#remove(account, waiter);
+      this.pool.add(account, waiter.bytes);
+      waiter.admit();
     }
   }
 

@@ -82,3 +82,14 @@ Deno.test("WriteQueue refuses a write at its deadline, without effect", async ()
   assert.deepEqual(await world.leave("ann", max), ["ann 2"]);
   assert.deepEqual([world.queue.pool.used, world.queue.pool.refusals], [2, 1]);
 });
+
+Deno.test("WriteQueue starts a write that has little time left only after newer ones", async () => {
+  const world = new World();
+  const max = limits.callerWriteBytesMax;
+  world.enter("ann", max);
+  world.enter("ann", max + 1, 100);
+  await world.clock.advance(80);
+  world.enter("ann", max + 2, 180);
+  assert.deepEqual(await world.leave("ann", max), [`ann ${max + 2}`]);
+  assert.deepEqual(await world.leave("ann", max + 2), [`ann ${max + 1}`]);
+});
