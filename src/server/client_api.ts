@@ -151,10 +151,9 @@ function httpOptions(
 ): Omit<HttpOptions, "network" | "service"> {
   const { connectionsPerAddressMax } = config.limits;
   const memoryBytes = config.storage.memoryBytes ?? ports.process.memoryLimitBytes?.() ?? Infinity;
-  const { share, bytesMin } = limits.bodiesInMemory;
   const bodyBytesInFlightMax = Math.min(
     limits.bodyBytesInFlightMax,
-    Math.max(bytesMin, Math.floor(share * memoryBytes)),
+    Math.max(limits.bodyBytesInFlightMin, Math.floor(limits.bodiesMemoryShare * memoryBytes)),
   );
   return {
     dated: true,

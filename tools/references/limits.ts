@@ -106,7 +106,7 @@ function groups(): Record<string, readonly (readonly [what: string, limit: strin
       ],
       [
         "request bodies",
-        `a fifth of the memory, from ${size(l.bodiesInMemory.bytesMin)} to ${
+        `a fifth of the memory, from ${size(l.bodyBytesInFlightMin)} to ${
           size(l.bodyBytesInFlightMax)
         }`,
       ],
