@@ -20,9 +20,9 @@ const DELAY_MS = 2_000;
 /**
  * When to force a garbage collection. V8 does not know the node's memory limit, so it may collect
  * too late. A collection is forced if less than `leftBytes` of memory is free, and the heap has
- * grown by at least `garbageBytes` and by at least the fraction `garbageShare`. It is also forced
- * if the buffers have changed by `bufferBytes` between two looks: large values are then passing
- * through so quickly that V8 would let 100 MiB of them pile up.
+ * grown by at least `garbageBytes` and by at least the fraction `garbageShare`. With so little free,
+ * it is also forced if the buffers have changed by `bufferBytes` since the last look. Large values
+ * are then passing through so quickly that V8 would let 100 MiB of them pile up.
  */
 const TIGHT = {
   leftBytes: 192 * 1024 * 1024,
