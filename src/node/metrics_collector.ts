@@ -17,7 +17,7 @@ import type { NodeStatus } from "../wire/mod.ts";
 import type { Backups } from "./backups/backups.ts";
 import type { Applier } from "./core/applier.ts";
 import type { NodeContext } from "./core/context.ts";
-import { type NodeOptions, ownLocation } from "./core/options.ts";
+import { memoryOf, type NodeOptions, ownLocation } from "./core/options.ts";
 import type { Reads } from "./core/reads.ts";
 import type { ClientsStatus, NodeMetrics } from "./core/types.ts";
 import type { Drain } from "./departure/drain.ts";
@@ -332,7 +332,7 @@ class Resources {
     if (clock.now() < this.#measuredAt + KEPT_MS) return this.#measured;
     this.#measuredAt = clock.now();
     const { residentBytes, openFiles } = process.usage();
-    const memoryLimitBytes = storage.memoryBytes ?? process.memoryLimitBytes?.();
+    const memoryLimitBytes = memoryOf(storage, process);
     const diskSizeBytes = unlessDiskFails(() => disk.sizeBytes?.(directory));
     return this.#measured = {
       residentBytes,

@@ -8,6 +8,7 @@
 import type { Clock, Process } from "../../base/mod.ts";
 import type { KvState } from "../../kv/mod.ts";
 import type { Index } from "../../raft/mod.ts";
+import { memoryOf } from "./options.ts";
 
 /** Memory is returned only if this much was freed. Less is not worth a garbage collection. */
 const FREED_BYTES_MIN = 16 * 1024 * 1024;
@@ -144,7 +145,7 @@ export class MemoryReleaseScheduler {
   #collectIfTight(nowMs: number): void {
     const { process } = this.#ports;
     if (nowMs >= this.#limit.until) {
-      const bytes = this.#memoryBytes ?? process.memoryLimitBytes?.() ?? Infinity;
+      const bytes = memoryOf({ memoryBytes: this.#memoryBytes }, process) ?? Infinity;
       this.#limit = { bytes, until: nowMs + LIMIT_KEPT_MS };
     }
     const usage = process.usage();

@@ -47,6 +47,14 @@ export type MemorySettings = {
   readonly quotaBytes?: number | undefined;
 };
 
+/** The memory that the process may use, if a limit is known. */
+export function memoryOf(
+  settings: MemorySettings,
+  process: Pick<Process, "memoryLimitBytes">,
+): number | undefined {
+  return settings.memoryBytes ?? process.memoryLimitBytes?.();
+}
+
 export type NodeOptions = {
   readonly ports: Ports;
   readonly self: NodeId;

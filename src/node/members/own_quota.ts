@@ -12,7 +12,7 @@ import {
 import { type Quota, setQuotasCommand, type Write } from "../../kv/mod.ts";
 import { hasMember } from "../../members/mod.ts";
 import { diskBytesOf } from "../space/space.ts";
-import type { MemorySettings } from "../core/options.ts";
+import { memoryOf, type MemorySettings } from "../core/options.ts";
 import type { MemberParts } from "./parts.ts";
 import { recordUpdater } from "./record_updater.ts";
 
@@ -128,10 +128,6 @@ function roomOnDisk({ diskBytes, memoryBytes = Infinity }: Capacity): number | u
   // because each change of the quota costs a log entry.
   const stepBytes = 2 ** Math.max(0, Math.floor(Math.log2(bytes)) - DISK_STEP_BITS);
   return Math.ceil(bytes / stepBytes) * stepBytes;
-}
-
-export function memoryOf(settings: MemorySettings, process: Process): number | undefined {
-  return settings.memoryBytes ?? process.memoryLimitBytes?.();
 }
 
 export class NodeQuotaUpdater {

@@ -30,9 +30,14 @@ import {
   type StorageError,
 } from "../../storage/mod.ts";
 import { checkFormatLevelSupported, ClusterFormatLevel } from "../core/cluster_level.ts";
-import { clusterId, type NodeHaltOptions, type NodeOptions, ownLocation } from "../core/options.ts";
+import {
+  clusterId,
+  memoryOf,
+  type NodeHaltOptions,
+  type NodeOptions,
+  ownLocation,
+} from "../core/options.ts";
 import { LocalRegistry } from "../members/local_registry.ts";
-import { memoryOf } from "../members/own_quota.ts";
 import { PeerBootRecordFile } from "../members/peer_starts.ts";
 import { checkBootstrap, checkOldClusterStopped } from "../members/second_cluster.ts";
 import { Node } from "../node.ts";
