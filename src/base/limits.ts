@@ -425,10 +425,6 @@ export const limits = {
   idleTimeoutMs: 75_000,
   /** Request bodies in memory over all connections. More: 503 with Retry-After. */
   bodyBytesInFlightMax: 128 * MIB,
-  /** On a small node, request bodies get only this share of the memory limit. */
-  bodiesMemoryShare: 1 / 5,
-  /** However small the node is, request bodies get this much. */
-  bodyBytesInFlightMin: 64 * MIB,
   /** The same for the routes that need no credentials. */
   publicBodyBytesInFlightMax: 4 * MIB,
   /** Header fields of one request. More: 431. */

@@ -14,7 +14,6 @@ import {
   DiskError,
   err,
   FileCopies,
-  limits,
   listenFailureText,
   NetworkError,
   ok,
@@ -150,17 +149,12 @@ function httpOptions(
   { connectionsMax }: ClientConnectionLimit,
 ): Omit<HttpOptions, "network" | "service"> {
   const { connectionsPerAddressMax } = config.limits;
-  const memoryBytes = config.storage.memoryBytes ?? ports.process.memoryLimitBytes?.() ?? Infinity;
-  const bodyBytesInFlightMax = Math.min(
-    limits.bodyBytesInFlightMax,
-    Math.max(limits.bodyBytesInFlightMin, Math.floor(limits.bodiesMemoryShare * memoryBytes)),
-  );
   return {
     dated: true,
     clock: ports.clock,
     log,
     address: listenAddresses(config).clients,
-    limits: { connectionsMax, connectionsPerAddressMax, bodyBytesInFlightMax },
+    limits: { connectionsMax, connectionsPerAddressMax },
     hosts: config.nodes.flatMap(({ identity, address }) => [identity, address])
       .concat(config.http.hosts),
     sharedHosts: config.http.hosts,

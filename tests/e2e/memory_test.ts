@@ -29,16 +29,6 @@ clusterTest(
 );
 
 clusterTest(
-  "a small node keeps most of its memory from request bodies",
-  { nodes: 1, settings: `[storage]\nmemory_bytes = ${400 * MIB}\n` },
-  async ({ cluster }) => {
-    await cluster.start();
-    const metrics = textOf((await cluster.node("n1").client.request("GET", "/metrics")).body);
-    assert.match(metrics, RegExp(`^keva_pool_limit{pool="bodies"} ${80 * MIB}$`, "m"));
-  },
-);
-
-clusterTest(
   "a cache that is larger than the memory is made smaller",
   { nodes: 1, settings: `[storage]\nmemory_bytes = ${384 * MIB}\ncache_bytes = ${65_536 * MIB}\n` },
   async ({ cluster }) => {

@@ -104,12 +104,7 @@ function groups(): Record<string, readonly (readonly [what: string, limit: strin
         "running requests",
         `${count(l.runningRequestsMax)} per caller; ${l.pipelinedRequestsMax} per connection`,
       ],
-      [
-        "request bodies",
-        `a fifth of the memory, from ${size(l.bodyBytesInFlightMin)} to ${
-          size(l.bodyBytesInFlightMax)
-        }`,
-      ],
+      ["request bodies", size(l.bodyBytesInFlightMax)],
       [
         "on public routes",
         `${l.publicRequestsMax} requests per address; ${
@@ -125,9 +120,7 @@ function groups(): Record<string, readonly (readonly [what: string, limit: strin
       ],
       [
         "HTTP/2 bodies above 64 KiB at once",
-        `up to ${
-          Math.floor(l.bodyBytesInFlightMax * l.longBodiesShare / l.valueBytesMax)
-        }, but always ` +
+        `${Math.floor(l.bodyBytesInFlightMax * l.longBodiesShare / l.valueBytesMax)}, but always ` +
         `${l.longBodiesPerConnectionMin} per connection`,
       ],
     ],

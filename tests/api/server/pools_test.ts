@@ -65,7 +65,7 @@ const ROWS: Record<PoolName, Row> = {
     crowd: "strangers",
   },
   bodies: {
-    bounds: ["bodyBytesInFlightMax", "bodyBytesInFlightMin"],
+    bounds: ["bodyBytesInFlightMax"],
     small: { bodyBytesInFlightMax: 512 * KIB },
     lone: "bodyBytesInFlightMax",
     uses: uses.bodies,
