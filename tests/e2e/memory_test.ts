@@ -29,6 +29,16 @@ clusterTest(
 );
 
 clusterTest(
+  "a small node has as much room for request bodies as in earlier releases",
+  { nodes: 1, settings: `[storage]\nmemory_bytes = ${400 * MIB}\n` },
+  async ({ cluster }) => {
+    await cluster.start();
+    const metrics = textOf((await cluster.node("n1").client.request("GET", "/metrics")).body);
+    assert.match(metrics, RegExp(`^keva_pool_limit{pool="bodies"} ${128 * MIB}$`, "m"));
+  },
+);
+
+clusterTest(
   "a cache that is larger than the memory is made smaller",
   { nodes: 1, settings: `[storage]\nmemory_bytes = ${384 * MIB}\ncache_bytes = ${65_536 * MIB}\n` },
   async ({ cluster }) => {
