@@ -78,7 +78,7 @@ export class KevaError extends Error {
 /** The advice for a write whose effect is unknown. */
 export function unknownEffectAdvice(target: string): string {
   return target.startsWith("/v1/storage/")
-    ? "Read the key to see whether the write happened before you send it again."
+    ? "Read the key before you repeat the write: it may have happened, or may still happen."
     : "The change may have happened, so check that before you repeat it.";
 }
 

@@ -28,7 +28,8 @@ const SMALLER = "Send less, or raise the limit in keva.toml where it is a settin
 const FIX = "Correct the request; sending it again unchanged gives the same answer.";
 const RETRY = "Send the request again, to this or any other node.";
 /** The advice for a write whose effect is unknown, because repeating it could write twice. */
-const FIND_OUT = "Read the key to see whether the write happened before you send it again.";
+const FIND_OUT =
+  "Read the key before you repeat the write: it may have happened, or may still happen.";
 
 const TABLE = {
   // The request is not valid, or does not fit what is stored.
