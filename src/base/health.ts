@@ -3,6 +3,8 @@
  * backups and endpoint lists all use these rules, so that they cannot disagree.
  */
 
+import { bytesText } from "./text.ts";
+
 /** The part of a node's status that the health rules read. Older versions send only some of it. */
 export type HealthReport = {
   readonly role: string;
@@ -108,4 +110,14 @@ function isCutOff(member: MemberWithHealthReport, leader: MemberWithHealthReport
 
 function outageText({ reason }: { readonly reason: string }): string {
   return `serves no clients (${reason})`;
+}
+
+/** Says how far a node is with a snapshot from the leader. The text follows the node's name. */
+export function incomingSnapshotText(
+  { receivedBytes, sizeBytes }: { readonly receivedBytes: number; readonly sizeBytes: number },
+): string {
+  const size = bytesText(sizeBytes);
+  return receivedBytes < sizeBytes
+    ? `is catching up, and has received ${bytesText(receivedBytes)} of a snapshot of ${size}`
+    : `is catching up, and is loading a snapshot of ${size}`;
 }

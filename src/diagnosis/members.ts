@@ -1,6 +1,6 @@
 /** Rules about members that are up, and about the number of voters. */
 
-import { isSeedProblemAbout, shellWord } from "../base/mod.ts";
+import { incomingSnapshotText, isSeedProblemAbout, shellWord } from "../base/mod.ts";
 import { hasExpiredCertificate } from "./resources.ts";
 import { durationText, faultToleranceText } from "./text.ts";
 import { thresholds } from "./thresholds.ts";
@@ -118,13 +118,21 @@ function memberChange(
   return { ...common, problem: `${id} is joining`, cause: `It ${state}`, brief: `${id} ${state}` };
 }
 
-function lagging({ id, lag }: Member): Found | undefined {
+function lagging({ id, lag, status }: Member): Found | undefined {
+  const severity = (lag ?? 0) < thresholds.lagEntries ? "hint" : "warning";
+  if (status?.incomingSnapshot !== undefined) {
+    const problem = `${id} ${incomingSnapshotText(status.incomingSnapshot)}`;
+    const cause = "The leader's log no longer has the entries that it has missed. Until it has " +
+      "caught up, it serves only stale reads, and writes need the other nodes.";
+    const fix = "Wait for it before you stop another node.";
+    return { kind: "lagging", severity, problem, cause, fix, brief: `${problem}. ${fix}` };
+  }
   if (lag === null || lag < thresholds.lagEntriesHint) return;
   const problem = `${id} is ${lag} entries behind`;
   const fix = "If that does not shrink, check its disk and network.";
   return {
     kind: "lagging",
-    severity: lag < thresholds.lagEntries ? "hint" : "warning",
+    severity,
     problem,
     cause: "It is catching up, or is slower than the others. Its stale reads are old.",
     fix,

@@ -252,7 +252,9 @@ export class Loop implements LoopControl {
     if (this.#stopped) return;
     this.#handOverIfUnfit();
     parts.priority.tick();
-    parts.reads.expire(now, this.#readFailure);
+    // A read that cannot outlast the transfer of a snapshot fails now, so that its client moves on.
+    const hopelessUntil = now + parts.intake.progress.leftMsMin;
+    parts.reads.expire(hopelessUntil, (isConfirmed) => this.#readFailure(isConfirmed));
     this.#tickStorage(progress);
     // Cluster time is checked and corrected first, because expiry and backups depend on it.
     for (const part of [parts.time, parts.timeCorrection, parts.expirer, parts.backups]) {
@@ -308,12 +310,13 @@ export class Loop implements LoopControl {
     if (stalledMs > this.#options.timing.electionTimeoutMs) raft.transfer();
   }
 
-  get #readFailure(): Failure {
-    const { members, raft: { leader }, repair } = this.parts;
+  #readFailure(isConfirmed: boolean): Failure {
+    const { intake, members, raft: { leader }, repair } = this.parts;
     if (repair.isBlocked) return failures.blocked(leader);
-    return leader === null
-      ? failures.noLeader(null, members.problem)
-      : failures.readTimedOut(leader);
+    if (leader === null) return failures.noLeader(null, members.problem);
+    const incoming = intake.progress.status;
+    if (incoming !== undefined) return failures.awaitsSnapshot(incoming, leader);
+    return isConfirmed ? failures.behind(leader) : failures.readTimedOut(leader);
   }
 
   send(message: Message): void {

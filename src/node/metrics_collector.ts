@@ -186,6 +186,7 @@ export class NodeMetricsCollector {
       ...isBlocked && { isBlocking: true as const },
     };
     const outage = serving.outage ?? (isBlocked ? BLOCKED : null);
+    const incomingSnapshot = this.#context.intake.progress.status;
     const erasure = this.#context.eraser.status;
     const { pendingSyncMs } = this.#context.directory.wal.status();
     const { unheard } = raft;
@@ -221,6 +222,7 @@ export class NodeMetricsCollector {
       ...time.status,
       ...(drain.isLeaving && { drained: true }),
       ...(serving.has("stopping") && { isStopping: true }),
+      ...(incomingSnapshot !== undefined && { incomingSnapshot }),
       forwardsDrains: true,
       ...(node.leaderPriority !== undefined && { leaderPriority: node.leaderPriority }),
       ...(registry.storedRevision > 0 && { bookRevision: registry.storedRevision }),

@@ -2,6 +2,8 @@
 
 import type { MemberRole } from "./members.ts";
 
+export type IncomingSnapshot = { readonly receivedBytes: number; readonly sizeBytes: number };
+
 export type NodeStatus = {
   readonly id: string;
   readonly version: string;
@@ -48,6 +50,8 @@ export type NodeStatus = {
   readonly drained?: boolean;
   /** The process was told to end, so a drain of another node must not count on this one. */
   readonly isStopping?: boolean;
+  /** The snapshot by which the node is catching up. Older versions do not report it. */
+  readonly incomingSnapshot?: IncomingSnapshot;
   /** The revision of the member list on the node's disk. Absent if it has stored none. */
   readonly bookRevision?: number;
   /** The node is being removed, and has answered its last request. */

@@ -91,6 +91,7 @@ const statusFields = () => ({
   }).optional(),
   fsyncP50Ms: ms.optional(),
   isStopping: z.boolean().optional(),
+  incomingSnapshot: z.looseObject({ receivedBytes: count, sizeBytes: count }).optional(),
   lacksVoters: z.boolean().optional(),
   location: text.optional(),
   linksTo: z.array(text).optional(),

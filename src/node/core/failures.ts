@@ -1,7 +1,9 @@
 /** The failures of reads and writes. */
 
+import { incomingSnapshotText } from "../../base/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import { describeUnreadable, LOST_VALUE_ADVICE, type Unreadable } from "../../values/mod.ts";
+import type { IncomingSnapshot } from "../../wire/mod.ts";
 import type { Failure, FailureCode } from "./types.ts";
 
 export const failures = {
@@ -31,6 +33,10 @@ export const failures = {
     "this node is held up by a value that it cannot read; see its log",
   ),
   readTimedOut: fixed("timeout", "none", "the leader did not confirm the read in time"),
+  behind: fixed("timeout", "none", "this node has not caught up with the leader in time"),
+  /** Its code makes clients and proxies try another node. */
+  awaitsSnapshot: (incoming: IncomingSnapshot, leader: NodeId) =>
+    rejected("joining", `this node ${incomingSnapshotText(incoming)}`, leader),
   connectionLost: fixed(
     "leaderChanged",
     "unknown",

@@ -88,13 +88,17 @@ export class Reads {
     }
   }
 
-  /** Fails the reads whose deadline has passed. */
-  expire(nowMs: number, failure: Failure): void {
+  /**
+   * Fails the reads whose deadline is not after `untilMs`. `failureOf` is told whether the leader
+   * has confirmed them, in which case they were waiting for this node to apply its log.
+   */
+  expire(untilMs: number, failureOf: (isConfirmed: boolean) => Failure): void {
     for (const batch of this.#batches) {
-      const late = batch.readers.filter((reader) => reader.deadlineAt <= nowMs);
+      const late = batch.readers.filter((reader) => reader.deadlineAt <= untilMs);
       if (late.length === 0) continue;
-      batch.readers = batch.readers.filter((reader) => reader.deadlineAt > nowMs);
+      batch.readers = batch.readers.filter((reader) => reader.deadlineAt > untilMs);
       this.#count -= late.length;
+      const failure = failureOf(batch.index !== null);
       for (const reader of late) reader.settle(err(failure));
     }
   }

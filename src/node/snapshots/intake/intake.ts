@@ -16,11 +16,13 @@ import type { SnapshotChunk } from "../../../peers/mod.ts";
 import type { Index, NodeId } from "../../../raft/mod.ts";
 import { snapshotLevelOf } from "../../../storage/mod.ts";
 import { LoadingIntake } from "./loading.ts";
+import { IntakeProgress } from "./progress.ts";
 import { type IntakeContext, Replies } from "./replies.ts";
 import { IntakeStage } from "./stage.ts";
 import { StoringIntake } from "./storing.ts";
 
 export class SnapshotIntake {
+  readonly progress: IntakeProgress;
   readonly #context: IntakeContext;
   readonly #replies: Replies;
   readonly #storing: StoringIntake;
@@ -33,6 +35,7 @@ export class SnapshotIntake {
 
   constructor(parts: Omit<IntakeContext, "stage">) {
     const context = this.#context = { ...parts, stage: new IntakeStage() };
+    this.progress = new IntakeProgress(context);
     const replies = this.#replies = new Replies(context);
     this.#storing = new StoringIntake(context, replies);
     this.#loading = new LoadingIntake(context, replies, (from, chunk) => {
@@ -63,6 +66,7 @@ export class SnapshotIntake {
     if (space.isFull) fullDisk.offered({ index, bytes: chunk.sizeBytes });
     // These two stages cannot be interrupted, so the chunk is dropped. The leader will retry.
     if (stage.is("verifying") || stage.is("checkpointing")) return;
+    this.progress.onChunk(chunk);
     if (space.isFull && chunk.offset === 0) this.#storing.discard();
     if (this.#loading.isRunning(chunk)) return this.#loading.add(chunk);
     this.#loading.abort();
@@ -83,6 +87,8 @@ export class SnapshotIntake {
    * message is still arriving. Their transfers do not time out.
    */
   tick(sending: readonly NodeId[]): void {
+    const { leader } = this.#context.raft;
+    if (leader !== null && sending.includes(leader)) this.progress.onPartOfMessage();
     this.#loading.tick(sending);
     this.#storing.tick();
   }

@@ -1,0 +1,79 @@
+/** What a follower tells readers and operators while it catches up. */
+
+import assert from "node:assert/strict";
+import { SimCluster } from "../../support/sim_cluster.ts";
+import { valueOf } from "../../support/value_of.ts";
+
+const MINUTES_MS = 600_000;
+const VALUES = 8;
+const VALUE = "x".repeat(1_000_000);
+
+/** Restarts a follower that has missed 8 MB, on links that need 40 seconds for them. */
+async function returningFollower(from: "the log" | "a snapshot") {
+  const isCompacted = from === "a snapshot";
+  const cluster = await SimCluster.started({
+    nodes: 3,
+    snapshotEntries: isCompacted ? 100 : 1_000_000,
+  });
+  const [leader, follower] = [await cluster.leader(), await cluster.follower()];
+  cluster.kill(follower);
+  for (let at = 0; at < VALUES; at++) valueOf(await cluster.put(leader, `${at}`, VALUE));
+  const fillers = { length: isCompacted ? 5_000 : 0 };
+  await cluster.wait(Promise.all(Array.from(fillers, () => cluster.offer(leader, "b", ""))));
+  await cluster.clock.advance(2_000);
+  cluster.network.set({ bytesPerMs: 200 });
+  valueOf(await cluster.start(follower));
+  const node = cluster.node(follower);
+  await cluster.clock.until(() => node.leader === leader);
+
+  async function read(timeoutMs: number) {
+    const askedAt = cluster.clock.now();
+    let isDone = false;
+    const reading = node.linearize(askedAt + timeoutMs).finally(() => isDone = true);
+    await cluster.clock.until(() => isDone, 2 * MINUTES_MS);
+    const result = await reading;
+    return { failure: result.ok ? undefined : result.error, tookMs: cluster.clock.now() - askedAt };
+  }
+  const received = (bytes: number) =>
+    cluster.clock.until(
+      () => (node.status().incomingSnapshot?.receivedBytes ?? 0) >= bytes,
+      MINUTES_MS,
+    );
+  return { cluster, leader, node, read, received };
+}
+
+Deno.test("catching up: a read that cannot outlast the snapshot is refused at once", async () => {
+  const { read, received } = await returningFollower("a snapshot");
+  await received(VALUE.length);
+  const { failure, tookMs } = await read(5_000);
+  assert.deepEqual([failure?.code, failure?.effect], ["joining", "none"]);
+  assert.match(failure?.reason ?? "", /has received [\d.]+ .iB of a snapshot of 7.\d+ MiB$/);
+  assert.ok(tookMs < 500, `${tookMs} ms`);
+});
+
+Deno.test("catching up: a read that has time for the rest of the snapshot is served", async () => {
+  const { node, read, received } = await returningFollower("a snapshot");
+  await received(VALUE.length);
+  const { failure, tookMs } = await read(45_000);
+  assert.equal(failure, undefined);
+  assert.ok(tookMs > 30_000, `${tookMs} ms`);
+  assert.equal(node.status().incomingSnapshot, undefined);
+});
+
+Deno.test("catching up: a transfer whose leader is gone no longer counts", async () => {
+  const { cluster, leader, node, read, received } = await returningFollower("a snapshot");
+  await received(VALUE.length);
+  for (const id of cluster.running.filter((id) => id !== node.id)) cluster.kill(id);
+  await cluster.clock.until(() => node.leader !== leader);
+  await cluster.clock.until(() => node.status().incomingSnapshot === undefined, 10_000);
+  const { failure, tookMs } = await read(5_000);
+  assert.equal(failure?.code, "noLeader");
+  assert.ok(tookMs >= 5_000, `${tookMs} ms`);
+});
+
+Deno.test("catching up: a read that waits for the log does not blame the leader", async () => {
+  const { read } = await returningFollower("the log");
+  const { failure } = await read(15_000);
+  assert.equal(failure?.code, "timeout");
+  assert.match(failure?.reason ?? "", /^this node has not caught up/);
+});
