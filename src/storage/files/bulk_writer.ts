@@ -1,9 +1,9 @@
 /**
- * Writes a large new file from its beginning to its end, for backups and restores. While the caller
+ * Writes a new file from its beginning to its end, for backups and restores. While the caller
  * prepares one piece, another thread writes and syncs the piece before it.
  */
 
-import type { DiskFile } from "../../base/mod.ts";
+import { type DiskFile, freeBytes } from "../../base/mod.ts";
 
 /**
  * The file is synced after each piece of this size, because a large backlog would delay the syncs
@@ -37,9 +37,12 @@ export function appendOnlyFile(file: DiskFile, syncHandle: DiskFile, offset: num
 /** Writes a file in the background. A failure is thrown by a later `append` or by `finish`. */
 export class BulkWriter {
   readonly #file: AppendedFile;
-  /** One buffer is filled while the other one is written. */
-  #piece = new Uint8Array(PIECE_BYTES_MAX);
-  #spare = new Uint8Array(PIECE_BYTES_MAX);
+  /**
+   * One buffer is filled while the other one is written. They grow as needed, because the
+   * continuous backup writes a small file every few seconds.
+   */
+  #piece = new Uint8Array(0);
+  #spare = new Uint8Array(0);
   #lengthBytes = 0;
   #writing = Promise.resolve();
   #syncing = Promise.resolve();
@@ -53,6 +56,7 @@ export class BulkWriter {
   async append(chunk: Uint8Array): Promise<void> {
     for (let at = 0; at < chunk.length;) {
       const part = chunk.subarray(at, at + PIECE_BYTES_MAX - this.#lengthBytes);
+      this.#reserve(this.#lengthBytes + part.length);
       this.#piece.set(part, this.#lengthBytes);
       at += part.length;
       this.#lengthBytes += part.length;
@@ -72,6 +76,14 @@ export class BulkWriter {
   async idle(): Promise<void> {
     await this.#writing.catch(() => {});
     await this.#syncing.catch(() => {});
+  }
+
+  #reserve(bytes: number): void {
+    if (bytes <= this.#piece.length) return;
+    const larger = new Uint8Array(Math.min(2 * bytes, PIECE_BYTES_MAX));
+    larger.set(this.#piece.subarray(0, this.#lengthBytes));
+    freeBytes(this.#piece);
+    this.#piece = larger;
   }
 
   async #flush(): Promise<void> {
