@@ -1,8 +1,8 @@
 /**
  * Decides when the process gives memory back to the operating system. That happens after the items
  * have shrunk by a quarter, after a snapshot has replaced them, after a backup was sent, when the
- * node comes to rest, and near the memory limit. Near that limit, `bufferShare` also shrinks the
- * buffers for client responses.
+ * node comes to rest, and while the process grows. Near the memory limit, `bufferShare` also
+ * shrinks the buffers for client responses.
  */
 
 import type { Clock, Process } from "../../base/mod.ts";
@@ -32,10 +32,12 @@ const TIGHT = {
   bufferBytes: 8 * 1024 * 1024,
 };
 /**
- * The native allocator keeps freed buffers, so the JavaScript heap cannot use their memory. It is
- * told to release them when the process exceeds `share` of its memory limit and has grown by
- * `grownBytes`, but at most once per `intervalMs`.
+ * The native allocator keeps freed buffers, so the JavaScript heap cannot use their memory, and a
+ * node that never rests creeps up with every peak. The allocator is told to release them when the
+ * process has grown by `grownBytes`, but at most once per `intervalMs`. `FULL` also applies once
+ * the process exceeds `share` of its memory limit.
  */
+const USUAL = { grownBytes: 4 * 1024 * 1024, intervalMs: 120_000 };
 const FULL = { share: 1 / 2, grownBytes: 32 * 1024 * 1024, intervalMs: 2_000 };
 /** As memory use rises from 70% to 85% of the limit, buffer limits shrink to a quarter. */
 const SHRINKING = { from: 0.7, to: 0.85, shareMin: 1 / 4 };
@@ -61,9 +63,9 @@ export class MemoryReleaseScheduler {
   #limit = { bytes: Infinity, until: 0 };
   #lookAt = 0;
   #bufferShare = 1;
-  /** The lowest resident size of the process since `#returnIfGrown` last returned memory. */
+  /** The lowest resident size of the process since `#returnedAt`. */
   #residentBytesMin = Infinity;
-  #returnAt = 0;
+  #returnedAt: number;
   /** Estimates the heap without garbage: its smallest size since the last forced collection. */
   #liveHeapBytes = Infinity;
   /** The size of all buffers at the last look. */
@@ -78,6 +80,7 @@ export class MemoryReleaseScheduler {
   constructor(ports: Ports, memoryBytes?: number) {
     this.#ports = ports;
     this.#memoryBytes = memoryBytes;
+    this.#returnedAt = ports.clock.now();
   }
 
   /** A factor for the size limits of buffers: normally 1, and less near the memory limit. */
@@ -124,10 +127,14 @@ export class MemoryReleaseScheduler {
   #returnIfGrown(residentBytes: number, nowMs: number): void {
     const grownBytes = residentBytes - this.#residentBytesMin;
     this.#residentBytesMin = Math.min(this.#residentBytesMin, residentBytes);
-    const isDue = residentBytes > FULL.share * this.#limit.bytes && nowMs >= this.#returnAt &&
-      grownBytes >= FULL.grownBytes;
-    if (!isDue) return;
-    [this.#returnAt, this.#residentBytesMin] = [nowMs + FULL.intervalMs, residentBytes];
+    const isDue = (rule: typeof USUAL): boolean =>
+      nowMs >= this.#returnedAt + rule.intervalMs && grownBytes >= rule.grownBytes;
+    const isFull = residentBytes > FULL.share * this.#limit.bytes;
+    if (isDue(USUAL) || (isFull && isDue(FULL))) this.#return(residentBytes, nowMs);
+  }
+
+  #return(residentBytes: number, nowMs: number): void {
+    [this.#returnedAt, this.#residentBytesMin] = [nowMs, residentBytes];
     this.#ports.process.returnMemory?.();
   }
 
@@ -139,7 +146,7 @@ export class MemoryReleaseScheduler {
     const isAtRest = 1_000 * (cpuSeconds - period.cpuSeconds) < REST.cpuShare * (nowMs - period.at);
     if (!isAtRest || residentBytes < this.#restingBytes + FREED_BYTES_MIN) return;
     this.#restingBytes = residentBytes;
-    this.#ports.process.returnMemory?.();
+    this.#return(residentBytes, nowMs);
   }
 
   #collectIfTight(nowMs: number): void {

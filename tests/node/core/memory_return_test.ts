@@ -89,7 +89,7 @@ Deno.test("MemoryReturn acts once when a node that has grown comes to rest", () 
   const process = { usage: () => usage, returnMemory: () => returns++ };
   const memory = new MemoryReleaseScheduler({ clock, process });
   const returnsAfter = (residentMib: number, cpuShare: number): number => {
-    for (let second = 0; second < 30; second++) {
+    for (let second = 0; second < 20; second++) {
       usage = { ...usageOf(residentMib, 0), cpuSeconds: usage.cpuSeconds + cpuShare };
       clock.stall(1_000);
       memory.tick({ sizeBytes: 0, applied: 0 }, 0);
@@ -100,6 +100,22 @@ Deno.test("MemoryReturn acts once when a node that has grown comes to rest", () 
   assert.equal(returnsAfter(200, 1), 0, "the node is busy");
   assert.equal(returnsAfter(200, 0.02), 1);
   assert.equal(returnsAfter(210, 0.02), 1, "it has hardly grown");
+});
+
+Deno.test("A node that never rests returns memory every two minutes, but only if it grows", () => {
+  const returns = [0, 0.1].map((mibPerSecond) => {
+    const clock = new VirtualClock();
+    let [count, usage] = [0, usageOf(0, 0)];
+    const process = { usage: () => usage, returnMemory: () => count++ };
+    const memory = new MemoryReleaseScheduler({ clock, process });
+    for (let second = 0; second < 660; second++) {
+      usage = { ...usageOf(100 + second * mibPerSecond, 0), cpuSeconds: second };
+      clock.stall(1_000);
+      memory.tick({ sizeBytes: 0, applied: 0 }, 0);
+    }
+    return count;
+  });
+  assert.deepEqual(returns, [0, 5]);
 });
 
 Deno.test("Memory that was returned during a burst is returned again at rest", () => {
