@@ -13,6 +13,7 @@ export type HealthReport = {
   readonly diskFull: boolean;
   readonly diskStalledMs?: number;
   readonly drained?: boolean;
+  readonly incomingSnapshot?: { readonly receivedBytes: number; readonly sizeBytes: number };
   readonly wrongData?: { readonly isReplaced: boolean };
   readonly outage?: { readonly reason: string; readonly isPlanned: boolean };
   readonly linked?: readonly string[];
@@ -64,11 +65,15 @@ export function healthProblemOf(
   return status.diskFull ? { kind: "diskFull", text: FULL_DISK_TEXT } : null;
 }
 
-/** Whether clients should use a member: it is healthy, or its only problem is a full disk. */
+/**
+ * Whether clients should use a member: it is healthy, or its only problem is a full disk. One that
+ * receives a snapshot is healthy, but cannot answer linearizable reads yet.
+ */
 export function servesClients(
   member: MemberWithHealthReport,
   leader: MemberWithHealthReport | undefined,
 ): boolean {
+  if (member.status?.incomingSnapshot !== undefined) return false;
   const problem = healthProblemOf(member, leader);
   return problem === null || problem.kind === "diskFull";
 }
@@ -114,7 +119,7 @@ function outageText({ reason }: { readonly reason: string }): string {
 
 /** Says how far a node is with a snapshot from the leader. The text follows the node's name. */
 export function incomingSnapshotText(
-  { receivedBytes, sizeBytes }: { readonly receivedBytes: number; readonly sizeBytes: number },
+  { receivedBytes, sizeBytes }: NonNullable<HealthReport["incomingSnapshot"]>,
 ): string {
   const size = bytesText(sizeBytes);
   return receivedBytes < sizeBytes

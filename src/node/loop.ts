@@ -252,9 +252,7 @@ export class Loop implements LoopControl {
     if (this.#stopped) return;
     this.#handOverIfUnfit();
     parts.priority.tick();
-    // A read that cannot outlast the transfer of a snapshot fails now, so that its client moves on.
-    const hopelessUntil = now + parts.intake.progress.leftMsMin;
-    parts.reads.expire(hopelessUntil, (isConfirmed) => this.#readFailure(isConfirmed));
+    parts.reads.expire(now, (isConfirmed) => this.#readFailure(isConfirmed));
     this.#tickStorage(progress);
     // Cluster time is checked and corrected first, because expiry and backups depend on it.
     for (const part of [parts.time, parts.timeCorrection, parts.expirer, parts.backups]) {

@@ -104,7 +104,7 @@ function problemInStatus(
   }
   if (own === undefined || servesClients(own, leader)) return null;
   return {
-    title: `${answeredBy} ${healthProblemOf(own, leader)?.text}`,
+    title: `${answeredBy} ${healthProblemOf(own, leader)?.text ?? "is catching up"}`,
     detail: "",
     isAnswering: true,
   };

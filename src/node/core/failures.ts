@@ -34,9 +34,8 @@ export const failures = {
   ),
   readTimedOut: fixed("timeout", "none", "the leader did not confirm the read in time"),
   behind: fixed("timeout", "none", "this node has not caught up with the leader in time"),
-  /** Its code makes clients and proxies try another node. */
   awaitsSnapshot: (incoming: IncomingSnapshot, leader: NodeId) =>
-    rejected("joining", `this node ${incomingSnapshotText(incoming)}`, leader),
+    rejected("timeout", `this node ${incomingSnapshotText(incoming)}`, leader),
   connectionLost: fixed(
     "leaderChanged",
     "unknown",

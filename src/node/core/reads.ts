@@ -89,14 +89,14 @@ export class Reads {
   }
 
   /**
-   * Fails the reads whose deadline is not after `untilMs`. `failureOf` is told whether the leader
-   * has confirmed them, in which case they were waiting for this node to apply its log.
+   * Fails the reads whose deadline has passed. `failureOf` is told whether the leader has confirmed
+   * them, in which case they were waiting for this node to apply its log.
    */
-  expire(untilMs: number, failureOf: (isConfirmed: boolean) => Failure): void {
+  expire(nowMs: number, failureOf: (isConfirmed: boolean) => Failure): void {
     for (const batch of this.#batches) {
-      const late = batch.readers.filter((reader) => reader.deadlineAt <= untilMs);
+      const late = batch.readers.filter((reader) => reader.deadlineAt <= nowMs);
       if (late.length === 0) continue;
-      batch.readers = batch.readers.filter((reader) => reader.deadlineAt > untilMs);
+      batch.readers = batch.readers.filter((reader) => reader.deadlineAt > nowMs);
       this.#count -= late.length;
       const failure = failureOf(batch.index !== null);
       for (const reader of late) reader.settle(err(failure));

@@ -1,6 +1,7 @@
 /** What a follower tells readers and operators while it catches up. */
 
 import assert from "node:assert/strict";
+import { servesClients } from "../../../src/base/mod.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 import { valueOf } from "../../support/value_of.ts";
 
@@ -42,13 +43,21 @@ async function returningFollower(from: "the log" | "a snapshot") {
   return { cluster, leader, node, read, received };
 }
 
-Deno.test("catching up: a read that cannot outlast the snapshot is refused at once", async () => {
+Deno.test("catching up: a read that times out says how far the snapshot is", async () => {
   const { read, received } = await returningFollower("a snapshot");
   await received(VALUE.length);
-  const { failure, tookMs } = await read(5_000);
-  assert.deepEqual([failure?.code, failure?.effect], ["joining", "none"]);
+  const { failure } = await read(5_000);
+  assert.deepEqual([failure?.code, failure?.effect], ["timeout", "none"]);
   assert.match(failure?.reason ?? "", /has received [\d.]+ .iB of a snapshot of 7.\d+ MiB$/);
-  assert.ok(tookMs < 500, `${tookMs} ms`);
+});
+
+Deno.test("catching up: a node is not offered to clients until it has the snapshot", async () => {
+  const { node, read, received } = await returningFollower("a snapshot");
+  const isOffered = () => servesClients({ id: node.id, status: node.status() }, undefined);
+  await received(VALUE.length);
+  assert.equal(isOffered(), false);
+  await read(MINUTES_MS);
+  assert.equal(isOffered(), true);
 });
 
 Deno.test("catching up: a read that has time for the rest of the snapshot is served", async () => {
