@@ -63,7 +63,11 @@ function describe({ cluster, members }: ClusterStatus): string {
   const { level, nextStep } = upgradeState(members);
   const isUnknown = members.some(({ status }) => status === undefined);
   const doubt = isUnknown ? " Nodes that have not answered may have another version." : "";
+  const isMixed = new Set(members.flatMap((member) => versionOf(member) ?? [])).size > 1;
+  const rest = isMixed
+    ? "The nodes have different versions. Start them all with the one that you want to keep."
+    : `There is no upgrade to finish.${doubt}`;
   const versions = table([["NODE", "VERSION", "FORMAT"], ...rows]);
   return `Cluster ${printableText(cluster)} has format version ${level}.\n\n${versions}\n` +
-    `${nextStep ?? `There is no upgrade to finish.${doubt}`}\n`;
+    `${nextStep ?? rest}\n`;
 }

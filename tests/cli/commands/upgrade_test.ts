@@ -72,6 +72,11 @@ Deno.test("upgrade and status show the same next step", async () => {
   }
 });
 
+Deno.test("upgrade names the next step also between versions with the same format", async () => {
+  const { upgrade: text } = await upgrade(FINISHED, FINISHED, { ...FINISHED, version: "1.2.0" });
+  assert.match(text, /\nThe nodes have different versions\. Start them all with/);
+});
+
 Deno.test("upgrade finish says what it has done, and who has not confirmed it", async () => {
   const cluster = fakeCluster(Response.json({ level: 2, pending: ["host3"] }));
   const { exit, stdout, stderr } = await keva(["upgrade", "finish"], { cluster });
