@@ -118,12 +118,12 @@ function memberChange(
   return { ...common, problem: `${id} is joining`, cause: `It ${state}`, brief: `${id} ${state}` };
 }
 
-function lagging({ id, lag, status }: Member): Found | undefined {
-  const severity = (lag ?? 0) < thresholds.lagEntries ? "hint" : "warning";
+function lagging({ id, isVoter, lag, status }: Member): Found | undefined {
   if (status?.incomingSnapshot !== undefined) {
     const problem = `${id} ${incomingSnapshotText(status.incomingSnapshot)}`;
     const cause = "The leader's log no longer has the entries that it has missed. Until it has " +
-      "caught up, it serves only stale reads, and writes need the other nodes.";
+      "caught up, its linearizable reads wait, and it cannot stand in for a node that fails.";
+    const severity = isVoter === false ? "hint" : "warning";
     const fix = "Wait for it before you stop another node.";
     return { kind: "lagging", severity, problem, cause, fix, brief: `${problem}. ${fix}` };
   }
@@ -132,7 +132,7 @@ function lagging({ id, lag, status }: Member): Found | undefined {
   const fix = "If that does not shrink, check its disk and network.";
   return {
     kind: "lagging",
-    severity,
+    severity: lag < thresholds.lagEntries ? "hint" : "warning",
     problem,
     cause: "It is catching up, or is slower than the others. Its stale reads are old.",
     fix,

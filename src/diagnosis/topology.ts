@@ -22,7 +22,11 @@ export class ClusterHealthView {
     this.voters = members.filter(({ isVoter }) => isVoter !== false);
     this.majority = Math.floor(this.voters.length / 2) + 1;
     this.failed = this.voters.filter((one) => !["healthy", "planned"].includes(this.stateOf(one)));
-    this.margin = this.voters.length - this.failed.length - this.majority;
+    // A voter stores no writes until it has received its snapshot.
+    const storing = this.voters.filter((one) =>
+      !this.failed.includes(one) && one.status?.incomingSnapshot === undefined
+    );
+    this.margin = storing.length - this.majority;
   }
 
   stateOf(member: Member): MemberState {

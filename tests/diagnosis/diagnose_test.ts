@@ -135,7 +135,7 @@ Deno.test("diagnose: lag is a hint, and then a warning", () => {
 Deno.test("diagnose: a node that catches up by a snapshot is named, also with little lag", () => {
   const problemAt = (receivedBytes: number) => {
     const cluster = clusterOf({ n2: { incomingSnapshot: { receivedBytes, sizeBytes: 2 ** 30 } } });
-    assert.equal(found(cluster), "hint lagging n2");
+    assert.deepEqual([found(cluster), diagnose(cluster).tolerates], ["warning lagging n2", 0]);
     return diagnose(cluster).findings[0]?.problem ?? "";
   };
   assert.match(problemAt(2 ** 20), /^n2 .* has received 1 MiB of a snapshot of 1 GiB$/);
