@@ -449,6 +449,22 @@ Deno.test("diagnose: a lost value makes keva status fail, unlike one that is bei
   assert.deepEqual(problemsWith({ isValueLost: true }), ['n1 has lost a value; see "keva doctor"']);
 });
 
+Deno.test("diagnose: keva status does not count on a voter that awaits a snapshot", () => {
+  const n2 = { incomingSnapshot: { receivedBytes: 1, sizeBytes: 2 } };
+  const toleranceOf = (cluster: Cluster) =>
+    new ClusterHealthSummary(cluster as ClusterStatus).notes[0] ?? "";
+  assert.match(toleranceOf(clusterOf({ n2 })), /With 1 catching up, no more may fail\.$/);
+  assert.match(toleranceOf(clusterOf({ n2, n3: null })), /1 down and 1 catching up, too few/);
+});
+
+Deno.test("diagnose: keva status does not advise replacing a node that the leader hears", () => {
+  const notesWith = (n1: Change) =>
+    new ClusterHealthSummary(clusterOf({ n1, n3: null }) as ClusterStatus).notes.join("\n");
+  const linked = ["n2", "n3"];
+  assert.doesNotMatch(notesWith({ linked }), /member replace/);
+  assert.match(notesWith({ linked, unheard: ["n3"] }), /member replace n3/);
+});
+
 Deno.test("diagnose: a node that a damaged value holds up is not told to wait for a repair", () => {
   const damage = { found: 1, unrepaired: 1, reason: "f", agoMs: 0, isBlocking: true } as const;
   const [finding] = diagnose(clusterOf({ n1: { damage } })).findings;

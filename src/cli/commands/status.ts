@@ -145,11 +145,18 @@ export class ClusterHealthSummary {
     const areFull = members.every(({ id, status }) =>
       !failed.includes(id) || status?.acceptsDeletes
     );
-    const rest = 2 * failed.length >= voters
+    const awaited = members.filter(({ id, isVoter, status }) =>
+      isVoter !== false && status?.incomingSnapshot !== undefined && !failed.includes(id)
+    );
+    const rest = 2 * (failed.length + awaited.length) >= voters
       ? `too few are left${areFull ? " for new data" : ""}`
       : `${tolerates || "no"} more may fail`;
     const how = areFull ? "nearly full" : isAnyUp ? "not working" : "down";
-    const now = failed.length === 0 ? "" : ` With ${failed.length} ${how}, ${rest}.`;
+    const missing = [
+      ...failed.length === 0 ? [] : [`${failed.length} ${how}`],
+      ...awaited.length === 0 ? [] : [`${awaited.length} catching up`],
+    ];
+    const now = missing.length === 0 ? "" : ` With ${missing.join(" and ")}, ${rest}.`;
     const isChanging = members.some(({ role }) => role === "joining" || role === "leaving");
     const mayGrow = failed.length === 0 && !isChanging && (voters === 1 || voters % 2 === 0);
     return faultToleranceText(voters) + now +
@@ -167,6 +174,13 @@ export class ClusterHealthSummary {
       (kind === "wrongAddress" || kind === "fork") && nodes[0] === id
     );
     if (cause !== undefined) return [`${cause.problem}. "keva doctor" says what to do.`];
+    const leader = this.#status.members.find((member) => member.id === this.leader)?.status;
+    if (leader?.linked?.includes(id) && !leader.unheard?.includes(id)) {
+      return [
+        `${id} has not answered in time, but the leader hears from it. A snapshot may be filling ` +
+        'its link; "keva doctor" asks it directly.',
+      ];
+    }
     if (role === "joining") {
       const remove = `"keva member remove ${shellWord(id)}"`;
       return [`${id} has joined, but does not answer. Start it, or run ${remove}.`];
