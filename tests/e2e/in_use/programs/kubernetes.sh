@@ -2,6 +2,9 @@
 # One node of a control plane: the controller manager uses the API server beside it, as with kubeadm.
 
 api() {
+  # As with kubeadm, the first node starts alone. An API server exits a minute after its start if
+  # another one creates the first service just while it checks the services' addresses.
+  until [ "$INSTANCE" = app1 ] || [ -e initialized ]; do sleep 1; done
   echo secret,admin,admin,system:masters > /run/tokens.csv
   exec kube-apiserver --etcd-servers "$ENDPOINTS" --etcd-cafile ca.pem \
     --etcd-certfile client.pem --etcd-keyfile client.pem \
@@ -21,6 +24,7 @@ END
   until curl -sf -o /dev/null --cacert api.pem --oauth2-bearer secret https://localhost:6443/readyz; do
     sleep 1
   done
+  touch initialized
   exec kube-controller-manager --kubeconfig /run/kubeconfig --secure-port 0 \
     --service-account-private-key-file api.key
 }
