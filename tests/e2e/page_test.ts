@@ -47,6 +47,7 @@ testWith("page: in Chromium", [BROWSER], async (t) => {
         () => faults(stage),
       );
       await t.step("a node joins", () => joining(stage));
+      await t.step("its node receives a snapshot", () => catchingUp(stage));
       await client.close();
     });
     await withCluster({ nodes: 1, settings: AUTHENTICATED }, async ({ cluster }) => {
@@ -400,6 +401,24 @@ async function joining({ browser, cluster, n1 }: Stage): Promise<void> {
   cluster.newcomer("n4").join(await member(cluster, n1, "invite", "n4"));
   await visit.sees(/n4(follower|learner)/, ".picture");
   await visit.check("joined");
+  await visit.close();
+}
+
+/** A transfer on loopback ends before the page sees it, so the status is changed on its way. */
+async function catchingUp({ browser, cluster, client }: Stage): Promise<void> {
+  const [own] = await cluster.followers() as [Node];
+  const visit = await Visit.open(browser, own);
+  const status = await client.status();
+  const incomingSnapshot = { receivedBytes: MIB, sizeBytes: 100 * MIB };
+  const members = status.members.map((one) =>
+    one.id === own.name ? { ...one, status: { ...one.status, incomingSnapshot } } : one
+  );
+  const json = { ...status, members, answeredBy: own.name };
+  await visit.page.route("**/v1/cluster/status", (route) => route.fulfill({ json }));
+  await visit.sees(`${own.name} is catching up`, ".banner");
+  await visit.check("catching-up");
+  await visit.page.unroute("**/v1/cluster/status");
+  await visit.missing("is catching up");
   await visit.close();
 }
 
