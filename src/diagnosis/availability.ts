@@ -20,7 +20,9 @@ export function availabilityFindings(cluster: ClusterHealthView): Finding[] {
   const unforked = (state: "outage" | "cutOff") =>
     cluster.having(state).filter((member) => !isForked(member));
   const misplaced = down.filter((member) => isMisplaced(cluster, member) && !isForked(member));
-  const silent = down.filter((member) => !misplaced.includes(member) && !isForked(member));
+  const rest = down.filter((member) => !misplaced.includes(member) && !isForked(member));
+  const late = rest.filter((member) => cluster.isHeard(member));
+  const silent = rest.filter((member) => !late.includes(member));
   return [
     ...forks,
     ...cluster.leader === undefined ? [noLeader(cluster, down)] : [],
@@ -31,6 +33,7 @@ export function availabilityFindings(cluster: ClusterHealthView): Finding[] {
     ...cluster.having("diskFull").map((member) => diskFull(cluster, member)),
     ...unforked("cutOff").map((member) => cutOff(cluster, member)),
     ...silent.length === 0 ? [] : [unreachable(cluster, silent)],
+    ...late.map(answerLate),
     ...misplaced.map((member) => ({
       ...wrongAddress(cluster, member),
       ...downBrief(cluster, [member]),
@@ -271,6 +274,20 @@ function unreachable(cluster: ClusterHealthView, down: readonly Member[]): Findi
     command: "systemctl restart keva",
     runOn: listText(down.map(({ id }) => id)),
     ...downBrief(cluster, down),
+  };
+}
+
+function answerLate({ id }: Member): Finding {
+  const problem = `${id} is up, but has not answered in time`;
+  return {
+    kind: "answerLate",
+    severity: "warning",
+    nodes: [id],
+    problem,
+    cause: "Its heartbeats still arrive. The network or a machine is busy, for example because a " +
+      "node is catching up.",
+    fix: "Do not stop any node now. Ask again in a moment, or ask another node.",
+    brief: `${problem}: ask again in a moment, or ask another node`,
   };
 }
 

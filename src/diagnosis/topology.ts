@@ -62,6 +62,17 @@ export class ClusterHealthView {
     return { from, to, state: isDown || isLinkBroken(one, other) ? "broken" : "working" };
   }
 
+  /**
+   * Whether heartbeats show that the member is up: the leader hears from it, or it leads a node.
+   * Both end an election timeout after the member has stopped.
+   */
+  isHeard({ id }: Member): boolean {
+    return this.members.some(({ status }) =>
+      status?.linked?.includes(id) &&
+      (status.role === "leader" ? !status.unheard?.includes(id) : status.leader === id)
+    );
+  }
+
   /** Whether the member has not answered, although other nodes have links with it. */
   #isUpForOthers({ id, reachable }: Member): boolean {
     const linked = this.members.filter(({ status }) => status?.linked?.includes(id));

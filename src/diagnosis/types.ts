@@ -43,6 +43,7 @@ export type FindingKind =
   | "wrongAddress"
   | "cutOff"
   | "unreachable"
+  | "answerLate"
   | "oneWayLink"
   | "brokenLink"
   | "certificate"

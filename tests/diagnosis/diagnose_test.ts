@@ -462,7 +462,24 @@ Deno.test("diagnose: keva status does not advise replacing a node that the leade
     new ClusterHealthSummary(clusterOf({ n1, n3: null }) as ClusterStatus).notes.join("\n");
   const linked = ["n2", "n3"];
   assert.doesNotMatch(notesWith({ linked }), /member replace/);
+  assert.match(notesWith({ linked }), /With 1 not answering, /);
   assert.match(notesWith({ linked, unheard: ["n3"] }), /member replace n3/);
+});
+
+Deno.test("diagnose: a silent node whose heartbeats arrive is not to be restarted", () => {
+  const linked = ["n2", "n3"];
+  assert.equal(found(clusterOf({ n1: { linked }, n3: null })), "warning answerLate n3");
+  const frozen = clusterOf({ n1: { linked, unheard: ["n3"] }, n3: null });
+  assert.equal(found(frozen), "critical unreachable n3");
+  const oneDown = clusterOf({ n1: { linked: ["n3"] }, n2: null, n3: null });
+  assert.equal(found(oneDown), "critical unreachable n2, warning answerLate n3");
+
+  const askedOnFollower = (leader: string | null) => ({
+    ...clusterOf({ n1: null, n2: null, n3: { linked: ["n1"], leader } }),
+    answeredBy: "n3",
+  });
+  assert.equal(found(askedOnFollower("n1")), "critical unreachable n2, warning answerLate n1");
+  assert.equal(found(askedOnFollower(null)), "critical noLeader, critical unreachable n1 n2");
 });
 
 Deno.test("diagnose: a node that a damaged value holds up is not told to wait for a repair", () => {

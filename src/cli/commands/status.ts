@@ -37,7 +37,7 @@ Examples:
 /** The kinds of findings that make `keva status` exit with 1. Scripts rely on this list. */
 const FAILING: readonly FindingKind[] = [
   ...["noLeader", "wrongData", "disputedData", "outage", "diskStalled", "diskFull"] as const,
-  "valueLost",
+  ...["valueLost", "answerLate"] as const,
   ...["fork", "cutOff", "unreachable", "wrongAddress", "oneWayLink", "brokenLink"] as const,
 ];
 /** Findings that `keva status` omits, as its notes on fault tolerance and backups cover them. */
@@ -139,7 +139,7 @@ export class ClusterHealthSummary {
   }
 
   get #tolerance(): string {
-    const { voters, failed, tolerates } = this.#diagnosis;
+    const { voters, failed, tolerates, findings } = this.#diagnosis;
     const { members } = this.#status;
     const isAnyUp = members.some(({ id, reachable }) => reachable && failed.includes(id));
     const areFull = members.every(({ id, status }) =>
@@ -151,7 +151,8 @@ export class ClusterHealthSummary {
     const rest = 2 * (failed.length + awaited.length) >= voters
       ? `too few are left${areFull ? " for new data" : ""}`
       : `${tolerates || "no"} more may fail`;
-    const how = areFull ? "nearly full" : isAnyUp ? "not working" : "down";
+    const silent = findings.some(({ kind }) => kind === "answerLate") ? "not answering" : "down";
+    const how = areFull ? "nearly full" : isAnyUp ? "not working" : silent;
     const missing = [
       ...failed.length === 0 ? [] : [`${failed.length} ${how}`],
       ...awaited.length === 0 ? [] : [`${awaited.length} catching up`],
@@ -171,16 +172,9 @@ export class ClusterHealthSummary {
       return [`${id} does not answer ${this.#status.answeredBy}, but other nodes reach it.`];
     }
     const cause = findings.find(({ kind, nodes }) =>
-      (kind === "wrongAddress" || kind === "fork") && nodes[0] === id
+      ["wrongAddress", "fork", "answerLate"].includes(kind) && nodes[0] === id
     );
     if (cause !== undefined) return [`${cause.problem}. "keva doctor" says what to do.`];
-    const leader = this.#status.members.find((member) => member.id === this.leader)?.status;
-    if (leader?.linked?.includes(id) && !leader.unheard?.includes(id)) {
-      return [
-        `${id} has not answered in time, but the leader hears from it. A snapshot may be filling ` +
-        'its link; "keva doctor" asks it directly.',
-      ];
-    }
     if (role === "joining") {
       const remove = `"keva member remove ${shellWord(id)}"`;
       return [`${id} has joined, but does not answer. Start it, or run ${remove}.`];

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { servesClients } from "../../../src/base/mod.ts";
+import { diagnose } from "../../../src/diagnosis/mod.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 import { valueOf } from "../../support/value_of.ts";
 
@@ -9,8 +10,8 @@ const MINUTES_MS = 600_000;
 const VALUES = 8;
 const VALUE = "x".repeat(1_000_000);
 
-/** Restarts a follower that has missed 8 MB, on links that need 40 seconds for them. */
-async function returningFollower(from: "the log" | "a snapshot") {
+/** Restarts a follower that has missed 8 MB. By default its links need 40 seconds for them. */
+async function returningFollower(from: "the log" | "a snapshot", bytesPerMs = 200) {
   const isCompacted = from === "a snapshot";
   const cluster = await SimCluster.started({
     nodes: 3,
@@ -22,7 +23,7 @@ async function returningFollower(from: "the log" | "a snapshot") {
   const fillers = { length: isCompacted ? 5_000 : 0 };
   await cluster.wait(Promise.all(Array.from(fillers, () => cluster.offer(leader, "b", ""))));
   await cluster.clock.advance(2_000);
-  cluster.network.set({ bytesPerMs: 200 });
+  cluster.network.set({ bytesPerMs });
   valueOf(await cluster.start(follower));
   const node = cluster.node(follower);
   await cluster.clock.until(() => node.leader === leader);
@@ -86,3 +87,38 @@ Deno.test("catching up: a read that waits for the log does not blame the leader"
   assert.equal(failure?.code, "timeout");
   assert.match(failure?.reason ?? "", /^this node has not caught up/);
 });
+
+for (const from of ["the log", "a snapshot"] as const) {
+  /** The cluster's status on both ends of the full link, again and again until the transfer ends. */
+  const statusesAt = async (bytesPerMs: number) => {
+    const { cluster, leader, node } = await returningFollower(from, bytesPerMs);
+    const { commit } = cluster.node(leader).status();
+    const statuses = [];
+    while (node.applied < commit) {
+      for (const asked of [cluster.node(leader), node]) {
+        const askedAt = cluster.clock.now();
+        statuses.push(await cluster.wait(asked.clusterStatus()));
+        // Clients wait for three seconds when they look for the members.
+        assert.ok(cluster.clock.now() - askedAt < 3_000);
+      }
+      await cluster.clock.advance(100);
+    }
+    assert.ok(statuses.length >= 4, `${statuses.length} statuses`);
+    return statuses;
+  };
+
+  Deno.test(`catching up: from ${from} on a full link, the status has all nodes`, async () => {
+    // With the snapshot, there is time for one answer, but not for a second one about the disk.
+    const bytesPerMs = from === "the log" ? 1_250 : 650;
+    const members = (await statusesAt(bytesPerMs)).flatMap(({ members }) => members);
+    assert.deepEqual(members.filter(({ reachable }) => !reachable), []);
+  });
+
+  Deno.test(`catching up: from ${from} on a slower link, no node is called down`, async () => {
+    const kinds = (await statusesAt(200)).flatMap((status) => {
+      const members = status.members.map((member) => ({ ...member, lag: null }));
+      return diagnose({ ...status, members }).findings.map(({ kind }) => kind);
+    });
+    assert.deepEqual([kinds.includes("answerLate"), kinds.includes("unreachable")], [true, false]);
+  });
+}
