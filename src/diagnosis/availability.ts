@@ -277,15 +277,16 @@ function unreachable(cluster: ClusterHealthView, down: readonly Member[]): Findi
   };
 }
 
+/** On a slow link, the request for a status waits behind a snapshot or a long run of entries. */
 function answerLate({ id }: Member): Finding {
-  const problem = `${id} is up, but has not answered in time`;
+  const problem = `${id} has not answered in time, but seems to be up`;
   return {
     kind: "answerLate",
     severity: "warning",
     nodes: [id],
     problem,
-    cause: "Its heartbeats still arrive. The network or a machine is busy, for example because a " +
-      "node is catching up.",
+    cause: "It was heard from a moment ago. The network or a machine is probably busy, for " +
+      "example because a node is catching up.",
     fix: "Do not stop any node now. Ask again in a moment, or ask another node.",
     brief: `${problem}: ask again in a moment, or ask another node`,
   };

@@ -63,8 +63,8 @@ export class ClusterHealthView {
   }
 
   /**
-   * Whether heartbeats show that the member is up: the leader hears from it, or it leads a node.
-   * Both end an election timeout after the member has stopped.
+   * Whether the leader hears from the member, or the member leads a node. After it has frozen, this
+   * holds for an election timeout more, or for a few seconds during a slow transfer.
    */
   isHeard({ id }: Member): boolean {
     return this.members.some(({ status }) =>

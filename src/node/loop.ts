@@ -235,7 +235,6 @@ export class Loop implements LoopControl {
       );
     }
     const progress = parts.links.takeProgress();
-    parts.cluster.progressed([...progress.to, ...progress.from]);
     this.#tickConsensus(progress, count);
     if (!isBackgroundDue) {
       // It keeps its own time for looking whether the data directory is still there.

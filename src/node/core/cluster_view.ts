@@ -31,8 +31,6 @@ export class ClusterView {
   readonly #context: Context;
   readonly #questions = new Map<number, Question>();
   readonly #timeoutMs: number;
-  /** When a long message to or from a member has last made progress. */
-  readonly #progressAt = new Map<NodeId, number>();
   #lastId = 0;
 
   constructor(context: Context) {
@@ -44,38 +42,22 @@ export class ClusterView {
    * Gets the status of a member, which may be this node, with evidence of whether its disk works.
    * Polls until the status shows a recent sync or a stalled disk. If time runs out first, the
    * result has `isDiskUnproven`. Returns undefined if the member does not answer.
-   *
-   * The request and its answer wait behind long messages, such as the chunks of a snapshot. While
-   * those make progress, the member is up, so it gets as much time as the polling may take.
    */
   async check(member: NodeId, deadlineAt = Infinity): Promise<NodeStatus | undefined> {
     const { clock, self, onOwnRequest } = this.#context;
     const askedAt = clock.now();
     const giveUpAt = Math.min(deadlineAt, askedAt + CHECK_MS_MAX);
-    let unproven: NodeStatus | undefined;
     for (let pauseMs = PAUSE_MS_MIN;; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
-      const status = member === self
-        ? onOwnRequest()
-        : await this.ask(member, this.#timeoutMs, giveUpAt);
-      if (status === undefined && this.#isLinkBusy(member)) return unproven;
+      const status = member === self ? onOwnRequest() : await this.ask(member);
       if (status?.syncedAgoMs === undefined || status.diskStalledMs !== undefined) return status;
       if (clock.now() - status.syncedAgoMs > askedAt - limits.diskProofMs) return status;
-      unproven = { ...status, isDiskUnproven: true };
-      if (clock.now() >= giveUpAt) return unproven;
+      if (clock.now() >= giveUpAt) return { ...status, isDiskUnproven: true };
       await sleep(clock, pauseMs);
     }
   }
 
-  /**
-   * The status of another member, or undefined if it did not answer in time. While the link is busy
-   * with long messages, the wait goes on until `latestAt`. Never rejects.
-   */
-  ask(
-    member: NodeId,
-    timeoutMs = this.#timeoutMs,
-    latestAt = -Infinity,
-  ): Promise<NodeStatus | undefined> {
-    const { clock, links } = this.#context;
+  /** The status of another member, or undefined if it did not answer in time. Never rejects. */
+  ask(member: NodeId, timeoutMs = this.#timeoutMs): Promise<NodeStatus | undefined> {
     const id = ++this.#lastId;
     return new Promise((resolve) => {
       const answer = (status?: NodeStatus) => {
@@ -83,25 +65,10 @@ export class ClusterView {
         timer.cancel();
         resolve(status);
       };
-      const onTimeout = () => {
-        const leftMs = latestAt - clock.now();
-        if (leftMs <= 0 || !this.#isLinkBusy(member)) return answer();
-        timer = clock.after(Math.min(timeoutMs, leftMs), onTimeout);
-      };
-      let timer = clock.after(timeoutMs, onTimeout);
+      const timer = this.#context.clock.after(timeoutMs, () => answer());
       this.#questions.set(id, { to: member, answer });
-      if (!links.send(member, { kind: "statusRequest", id })) answer();
+      if (!this.#context.links.send(member, { kind: "statusRequest", id })) answer();
     });
-  }
-
-  /** Called with the members to or from which a long message has just made progress. */
-  progressed(members: readonly NodeId[]): void {
-    for (const member of members) this.#progressAt.set(member, this.#context.clock.now());
-  }
-
-  #isLinkBusy(member: NodeId): boolean {
-    const progressAt = this.#progressAt.get(member) ?? -Infinity;
-    return this.#context.clock.now() < progressAt + this.#timeoutMs;
   }
 
   answered(from: NodeId, id: number, bytes: Uint8Array): void {

@@ -89,36 +89,20 @@ Deno.test("catching up: a read that waits for the log does not blame the leader"
 });
 
 for (const from of ["the log", "a snapshot"] as const) {
-  /** The cluster's status on both ends of the full link, again and again until the transfer ends. */
-  const statusesAt = async (bytesPerMs: number) => {
-    const { cluster, leader, node } = await returningFollower(from, bytesPerMs);
-    const { commit } = cluster.node(leader).status();
-    const statuses = [];
-    while (node.applied < commit) {
-      for (const asked of [cluster.node(leader), node]) {
-        const askedAt = cluster.clock.now();
-        statuses.push(await cluster.wait(asked.clusterStatus()));
-        // Clients wait for three seconds when they look for the members.
-        assert.ok(cluster.clock.now() - askedAt < 3_000);
+  for (const bytesPerMs of [1_250, 200]) {
+    Deno.test(`catching up: from ${from} at ${bytesPerMs} kB/s, no node is called down`, async () => {
+      const { cluster, leader, node } = await returningFollower(from, bytesPerMs);
+      const { commit } = cluster.node(leader).status();
+      const kinds = new Set<string>();
+      while (node.applied < commit) {
+        for (const asked of [cluster.node(leader), node]) {
+          const status = await cluster.wait(asked.clusterStatus());
+          const members = status.members.map((member) => ({ ...member, lag: null }));
+          for (const { kind } of diagnose({ ...status, members }).findings) kinds.add(kind);
+        }
+        await cluster.clock.advance(100);
       }
-      await cluster.clock.advance(100);
-    }
-    assert.ok(statuses.length >= 4, `${statuses.length} statuses`);
-    return statuses;
-  };
-
-  Deno.test(`catching up: from ${from} on a full link, the status has all nodes`, async () => {
-    // With the snapshot, there is time for one answer, but not for a second one about the disk.
-    const bytesPerMs = from === "the log" ? 1_250 : 650;
-    const members = (await statusesAt(bytesPerMs)).flatMap(({ members }) => members);
-    assert.deepEqual(members.filter(({ reachable }) => !reachable), []);
-  });
-
-  Deno.test(`catching up: from ${from} on a slower link, no node is called down`, async () => {
-    const kinds = (await statusesAt(200)).flatMap((status) => {
-      const members = status.members.map((member) => ({ ...member, lag: null }));
-      return diagnose({ ...status, members }).findings.map(({ kind }) => kind);
+      assert.deepEqual([kinds.has("answerLate"), kinds.has("unreachable")], [true, false]);
     });
-    assert.deepEqual([kinds.includes("answerLate"), kinds.includes("unreachable")], [true, false]);
-  });
+  }
 }
