@@ -463,6 +463,8 @@ Deno.test("diagnose: keva status does not advise replacing a node that the leade
   const linked = ["n2", "n3"];
   assert.doesNotMatch(notesWith({ linked }), /member replace/);
   assert.match(notesWith({ linked }), /With 1 not answering, /);
+  const bothLate = clusterOf({ n1: { linked }, n2: null, n3: null }) as ClusterStatus;
+  assert.match(new ClusterHealthSummary(bothLate).notes[0] ?? "", /too few may be left\.$/);
   assert.match(notesWith({ linked, unheard: ["n3"] }), /member replace n3/);
 });
 

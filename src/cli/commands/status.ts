@@ -148,10 +148,11 @@ export class ClusterHealthSummary {
     const awaited = members.filter(({ id, isVoter, status }) =>
       isVoter !== false && status?.incomingSnapshot !== undefined && !failed.includes(id)
     );
+    const isAnyLate = findings.some(({ kind }) => kind === "answerLate");
     const rest = 2 * (failed.length + awaited.length) >= voters
-      ? `too few are left${areFull ? " for new data" : ""}`
+      ? `too few ${isAnyLate ? "may be" : "are"} left${areFull ? " for new data" : ""}`
       : `${tolerates || "no"} more may fail`;
-    const silent = findings.some(({ kind }) => kind === "answerLate") ? "not answering" : "down";
+    const silent = isAnyLate ? "not answering" : "down";
     const how = areFull ? "nearly full" : isAnyUp ? "not working" : silent;
     const missing = [
       ...failed.length === 0 ? [] : [`${failed.length} ${how}`],
