@@ -100,8 +100,11 @@ export interface Process {
    * large number only at startup, when nothing else needs a file descriptor.
    */
   spareFiles(enough: number): number;
-  /** Schedules a full garbage collection, and the return of unused memory to the system. */
-  returnMemory?(): void;
+  /**
+   * Schedules a full garbage collection, and the return of unused memory to the system. `signal`
+   * cancels what has not happened yet.
+   */
+  returnMemory?(signal?: AbortSignal): void;
   /** Begins a full garbage collection, which runs in small steps. */
   collectGarbage?(): void;
 }

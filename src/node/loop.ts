@@ -376,6 +376,7 @@ export class Loop implements LoopControl {
     this.parts.repair.close();
     this.parts.historyFetcher.close();
     this.parts.historyIndexer.close();
+    this.parts.memory.close();
     const { transfers, intake, retention, increments } = this.parts;
     transfers.sender.cancelAll();
     const snapshotsClosed = Promise.all(

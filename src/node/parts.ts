@@ -227,7 +227,10 @@ export function createParts(
   });
   const onOwnRequest = (): NodeStatus => collector.status();
   const backups = node.backup &&
-    new Backups({ ...context, snapshots, retention, time, cluster, onOwnRequest }, node.backup);
+    new Backups(
+      { ...context, snapshots, retention, time, cluster, memory, onOwnRequest },
+      node.backup,
+    );
 
   const admission = new LeaderAdmission({
     ...context,

@@ -127,7 +127,7 @@ export class TestCluster {
     const port = this.#reserved[this.names.indexOf(name)]?.port;
     const inside = this.#network.at(config.self.address);
     const network = withRealPort(inside, { real: this.#ports.network, port });
-    // Returning memory takes a timer and a worker, which a test runner would report as leaked.
+    // Returning memory starts a timer, which fails a test that ends while the cluster runs on.
     const process = { ...this.#ports.process, returnMemory: () => {} };
     const ports = { ...this.#ports, disk, network, process };
     const log = this.#log.with({ node: name });

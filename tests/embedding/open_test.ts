@@ -3,8 +3,11 @@
 import assert from "node:assert/strict";
 import { connect } from "node:http2";
 import { KevaClient, KevaNode } from "../../src/mod.ts";
-import { silentLog } from "../../src/server/embedded_options.ts";
-import { freePort } from "../support/ports.ts";
+import { realPorts } from "../../src/platform/mod.ts";
+import { configFromText, silentLog } from "../../src/server/embedded_options.ts";
+import { freePort, freePorts } from "../support/ports.ts";
+import { valueOf } from "../support/value_of.ts";
+import { until } from "../support/wait.ts";
 
 async function inDirectory(run: (directory: string) => Promise<void>): Promise<void> {
   const directory = await Deno.makeTempDir({ prefix: "keva-open-" });
@@ -26,6 +29,33 @@ Deno.test("KevaNode.open() keeps its data after a restart", () =>
     assert.equal(text((await second.client().get("k"))?.value), "v");
     await second.stop();
   }));
+
+// The check is that of Deno's test runner, which fails a test that leaves a timer.
+Deno.test(
+  "a node that stops while it returns memory leaves no timer behind",
+  { sanitizeOps: true },
+  () =>
+    inDirectory(async (directory) => {
+      const real = realPorts();
+      let hasBegun = false;
+      const returnMemory: typeof real.process.returnMemory = (...args) => {
+        real.process.returnMemory?.(...args);
+        hasBegun = true;
+      };
+      const ports = { ...real, process: { ...real.process, returnMemory } };
+      const [peer, user] = freePorts(2);
+      const config = configFromText(
+        `[[node]]\nidentity = "a"\naddress = "127.0.0.1"\nkeva_port = ${peer}\nuser_port = ${user}`,
+        { identity: "a", workingDirectory: directory },
+      );
+      const node = valueOf(await KevaNode.start({ config, ports, log: silentLog, http: false }));
+      // A node returns memory after it has sent a backup.
+      const { chunks } = await node.client().backup({ timeoutMs: 60_000 });
+      await Array.fromAsync(chunks);
+      await until("the node returns memory", () => hasBegun);
+      await node.stop();
+    }),
+);
 
 Deno.test("two single nodes in one program are independent", () =>
   inDirectory(async (directory) => {

@@ -16,6 +16,7 @@ import type { NodeId } from "../../raft/mod.ts";
 import type { BackupStatus, NodeStatus } from "../../wire/mod.ts";
 import type { ClusterView } from "../core/cluster_view.ts";
 import type { NodeContext } from "../core/context.ts";
+import type { MemoryReleaseScheduler } from "../core/memory_return.ts";
 import type { LogRetention } from "../snapshots/retention.ts";
 import type { Snapshots } from "../snapshots/snapshots.ts";
 import type { ClusterTime } from "../time/cluster_time.ts";
@@ -32,6 +33,7 @@ type Context = NodeContext & {
   readonly retention: LogRetention;
   readonly time: ClusterTime;
   readonly cluster: ClusterView;
+  readonly memory: MemoryReleaseScheduler;
   /** Called when this node needs its own status, which it cannot request over a link. */
   readonly onOwnRequest: () => NodeStatus;
 };

@@ -5,6 +5,7 @@ import { err, limits } from "../../base/mod.ts";
 import type { SnapshotReader } from "../../storage/mod.ts";
 import type { BackupStatus } from "../../wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
+import type { MemoryReleaseScheduler } from "../core/memory_return.ts";
 import { Pacer } from "../core/pace.ts";
 import { imageChunks } from "../snapshots/images.ts";
 import type { Snapshots } from "../snapshots/snapshots.ts";
@@ -12,7 +13,11 @@ import type { ClusterTime } from "../time/cluster_time.ts";
 import { leaveOtherHistory } from "./backup_id.ts";
 import type { KnownBackup } from "./known_backup.ts";
 
-type Context = NodeContext & { readonly snapshots: Snapshots; readonly time: ClusterTime };
+type Context = NodeContext & {
+  readonly snapshots: Snapshots;
+  readonly time: ClusterTime;
+  readonly memory: MemoryReleaseScheduler;
+};
 
 type Options = {
   readonly keeper: ScheduledBackupManager;
@@ -82,7 +87,7 @@ export class BackupMaker {
   }
 
   async #make(id: string): Promise<void> {
-    const { clock, log, self, time, node } = this.#context;
+    const { clock, log, self, time, memory } = this.#context;
     const { keeper, known, keysId, nowMs } = this.#options;
     const startedAt = clock.now();
     const made = await this.#save();
@@ -110,7 +115,7 @@ export class BackupMaker {
       ...isStoreFull && { isStoreFull },
     };
     // Returns the memory used to copy and check the backup, tens of MiB, to the operating system.
-    if (!this.#isClosed) node.ports.process.returnMemory?.();
+    memory.returnNow();
   }
 
   /**

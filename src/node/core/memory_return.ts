@@ -52,6 +52,7 @@ type Ports = { readonly clock: Clock; readonly process: Omit<Process, "spareFile
 
 export class MemoryReleaseScheduler {
   readonly #ports: Ports;
+  readonly #closed = new AbortController();
   #peakBytes = 0;
   #dueAt = Infinity;
   /**
@@ -90,7 +91,7 @@ export class MemoryReleaseScheduler {
 
   /** Called when `bytes` of memory have become garbage. A large amount is released at once. */
   dropped(bytes: number): void {
-    if (bytes >= FREED_BYTES_MIN) this.#ports.process.returnMemory?.();
+    if (bytes >= FREED_BYTES_MIN) this.returnNow();
   }
 
   /**
@@ -103,13 +104,19 @@ export class MemoryReleaseScheduler {
     this.#period.at = this.#ports.clock.now();
   }
 
+  /** Begins to give memory back, unless the node has stopped. */
+  returnNow(): void {
+    const { signal } = this.#closed;
+    if (!signal.aborted) this.#ports.process.returnMemory?.(signal);
+  }
+
   /** Gives memory back after a short delay. Calls in quick succession count as one. */
   returnSoon(): void {
     this.#dueAt = this.#ports.clock.now() + DELAY_MS;
   }
 
   tick(state: Pick<KvState, "sizeBytes" | "applied">, snapshot: Index): void {
-    const { clock, process } = this.#ports;
+    const { clock } = this.#ports;
     if (clock.now() >= this.#lookAt) this.#collectIfTight(clock.now());
     this.#peakBytes = Math.max(this.#peakBytes, state.sizeBytes);
     const freedBytes = this.#peakBytes - state.sizeBytes;
@@ -121,7 +128,12 @@ export class MemoryReleaseScheduler {
     }
     if (clock.now() < this.#dueAt) return;
     this.#dueAt = Infinity;
-    process.returnMemory?.();
+    this.returnNow();
+  }
+
+  /** Cancels a return that has begun, because its timer must not outlive an embedded node. */
+  close(): void {
+    this.#closed.abort();
   }
 
   #returnIfGrown(residentBytes: number, nowMs: number): void {
@@ -135,7 +147,7 @@ export class MemoryReleaseScheduler {
 
   #return(residentBytes: number, nowMs: number): void {
     [this.#returnedAt, this.#residentBytesMin] = [nowMs, residentBytes];
-    this.#ports.process.returnMemory?.();
+    this.returnNow();
   }
 
   #returnAtRest({ residentBytes, cpuSeconds }: ReturnType<Process["usage"]>, nowMs: number): void {

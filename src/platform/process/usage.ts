@@ -20,7 +20,7 @@ export const systemProcess: Process = {
     };
   },
   memoryLimitBytes,
-  returnMemory: () => returnMemory(systemProcess),
+  returnMemory: (signal) => returnMemory(systemProcess, signal),
   collectGarbage: triggerGarbageCollection,
   spareFiles: (enough) => hasRoomForFiles(enough) ? enough : tryFiles(enough).count,
 };

@@ -30,15 +30,19 @@ export function countClosedSocketForGc(kind: keyof typeof SOCKETS_MAX): void {
  * Returns freed memory, which glibc would keep, to the system. Deno does that when a worker ends
  * (https://github.com/denoland/deno/pull/32617), so this starts a worker that does nothing.
  */
-export function returnMemory(process: Pick<Process, "spareFiles">): void {
+export function returnMemory(process: Pick<Process, "spareFiles">, signal?: AbortSignal): void {
   triggerGarbageCollection();
   if (Deno.build.os !== "linux") return;
-  Deno.unrefTimer(setTimeout(() => {
+  const cancel = () => clearTimeout(timer);
+  const timer = setTimeout(() => {
+    signal?.removeEventListener("abort", cancel);
     // The runtime ends the whole process if it cannot open the files of a worker.
     if (process.spareFiles(limits.openFilesPerThread) < limits.openFilesPerThread) return;
     const worker = new Worker("data:text/javascript,close()", { type: "module" });
     worker.onerror = (event) => event.preventDefault(); // then the memory stays with the process
-  }, COLLECTION_MS));
+  }, COLLECTION_MS);
+  Deno.unrefTimer(timer);
+  signal?.addEventListener("abort", cancel, { once: true });
 }
 
 /**
