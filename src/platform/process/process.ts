@@ -4,6 +4,7 @@ import { hostname, setPriority } from "node:os";
 import { type Log, type Output, OutputError, type SignalName } from "../../base/mod.ts";
 import { tryOrUndefined } from "../calls.ts";
 import { endBySignal, listenForSignal } from "../workarounds/signals.ts";
+import { tlsSeedingEnded } from "../workarounds/tls_seed.ts";
 import { commandToSpawnSelf, Launcher } from "./launcher.ts";
 import { createLog, type LogLevel, type LogSettings, textAsLogLines } from "./log.ts";
 import { NonBlockingLogWriter, sleepSync } from "./log_lines.ts";
@@ -141,6 +142,7 @@ export function thisProcess(): ThisProcess {
     endBySignal,
     end: async (code) => {
       await Promise.all([stdout, stderr].map(({ lines }) => lines?.flush(FLUSH_TIMEOUT_MS)));
+      await tlsSeedingEnded();
       return Deno.exit(code);
     },
   };
