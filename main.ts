@@ -15,6 +15,7 @@ import {
   createProgramFinder,
   editorRunner,
   gunzip,
+  hideVariables,
   keepDebuggerClosed,
   prepareAclCopy,
   realPorts,
@@ -28,9 +29,11 @@ import {
   tlsDialer,
   tlsFetch,
 } from "./src/platform/mod.ts";
+import { isForeignVariable } from "./tools/npm/deno_options.js";
 
 // This comes first, because any signal listener hides that the process runs under `nohup`.
 const process = thisProcess();
+hideVariables(isForeignVariable);
 keepDebuggerClosed();
 await relaunchAsChildIfPid1();
 await runGuardProcessIfRequested();
@@ -39,10 +42,9 @@ const [prepareProgram, findProgram] = [createDeadlineProgramRunner(), createProg
 const [openBrowser, runEditor] = [browserOpener(), editorRunner()];
 // Otherwise the runtime trusts other certificate authorities in addition to the configured ones.
 Deno.env.set("DENO_TLS_CA_STORE", "");
-Deno.env.delete("NODE_EXTRA_CA_CERTS");
 // Otherwise requests to this machine would go through the proxy that HTTP_PROXY sets.
 const noProxy = Deno.env.get("NO_PROXY") ?? Deno.env.get("no_proxy") ?? "";
-Deno.env.set("NO_PROXY", `${noProxy},localhost,127.0.0.0/8,::1`);
+Deno.env.set("NO_PROXY", `${noProxy},localhost,127.0.0.0/8,::1,0.0.0.0,::`);
 
 if (commandMayStartNode(process.args)) runPrivilegedSetup();
 else prepareAclCopy();
@@ -56,7 +58,7 @@ const context: Context = {
   ports,
   fetch,
   tlsFetch: (trust) => {
-    // Nobody waits for the seeding, so only the owner of the process may start it.
+    // The exit has to wait for the seeding, so only the owner of the process may start it.
     seedTlsInBackground();
     return tlsFetch(trust);
   },

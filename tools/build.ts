@@ -42,7 +42,6 @@ const INPUTS = [
   ...BUNDLE_INPUTS,
   "tools/build.ts",
   "tools/launcher.ts",
-  "tools/npm/deno_options.js",
   "tools/runtime.ts",
 ];
 

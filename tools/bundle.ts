@@ -102,6 +102,7 @@ export const BUNDLE_INPUTS = [
   "tools/deferred_modules.ts",
   "tools/licenses.ts",
   "tools/narrow_imports.ts",
+  "tools/npm/deno_options.js",
   "tools/page.ts",
   "tools/paths.ts",
   "tools/source_lines.ts",

@@ -80,7 +80,7 @@ function script(common: readonly string[]): string {
   const flags = withV8Flag(common, "--no-lazy");
   const variables = Object.entries(variablesFor(flags))
     .map(([name, value]) => `export ${name}='${value}'`);
-  const former = [...FOREIGN_VARIABLES, "DENO_DIR", ...Object.keys(variablesFor(flags))]
+  const former = ["DENO_DIR", ...Object.keys(variablesFor(flags))]
     .map((name) => `export ${FORMER_PREFIX}${name}="\${${name}+=$${name}}"`);
   return `#!/bin/sh
 # Runs Keva on Deno. Both are in the folder ${libraryOf("keva")} next to this file.
@@ -96,7 +96,17 @@ if [ ! -x "$keva_library/deno" ]; then
   exit 1
 fi
 ${former.join("\n")}
-unset ${FOREIGN_VARIABLES.join(" ")}
+# A shell cannot list the names alone. A word of a value does no harm, as it names no variable.
+set -f
+for keva_word in $(export -p); do
+  case $keva_word in ${FOREIGN_VARIABLES.map((name) => `${name}=*`).join(" | ")})
+    keva_name=\${keva_word%%=*}
+    case $keva_name in *[!A-Za-z0-9_]*) continue ;; esac
+    eval "[ -z \\"\\\${$keva_name+set}\\" ] || export ${FORMER_PREFIX}$keva_name=\\"=\\$$keva_name\\""
+    unset "$keva_name" ;;
+  esac
+done
+set +f
 # Some shells drop variables such as log.level, but the program of "keva run" must get them.
 case " $* " in *" -- "*)
   export _KEVA_DROPPED="$(

@@ -42,7 +42,7 @@ export { createProgramFinder } from "./process/input_program.ts";
 export * from "./age.ts";
 export * from "./gunzip.ts";
 export * from "./hash.ts";
-export { relaunchAsChildIfPid1 } from "./process/launcher.ts";
+export { hideVariables, relaunchAsChildIfPid1 } from "./process/launcher.ts";
 export * from "./process/log.ts";
 export * from "./net/network.ts";
 export * from "./tls/outside.ts";

@@ -6,7 +6,7 @@ import type { Socket } from "node:net";
 import process from "node:process";
 import { createInterface } from "node:readline";
 import type { Answer, Calls, LogLine } from "./cluster_host.ts";
-import { FLAGS, FOREIGN_VARIABLES, PERMISSIONS, variablesFor } from "./deno_options.js";
+import { environmentFor, FLAGS, PERMISSIONS } from "./deno_options.js";
 import { findDeno } from "./find_deno.js";
 
 /** An error shows this much of the end of what the process has printed. */
@@ -85,7 +85,6 @@ function spawnHost(): ChildProcessWithoutNullStreams {
   const host = createRequire(import.meta.url).resolve("./deno/cluster_host.js");
   const flags = [...FLAGS, ...PERMISSIONS, "--no-code-cache"];
   // Deno keeps its caches in memory if their directory cannot be made, as here below a file.
-  const env: NodeJS.ProcessEnv = { ...process.env, ...variablesFor(flags), DENO_DIR: host };
-  for (const name of FOREIGN_VARIABLES) delete env[name];
+  const env = { ...environmentFor(process.env, flags), DENO_DIR: host };
   return spawn(findDeno(), ["run", ...flags, host], { env, windowsHide: true });
 }

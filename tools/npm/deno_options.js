@@ -62,14 +62,25 @@ export function withV8Flag(flags, added) {
  */
 export const PERMISSIONS = ["--allow-all"];
 
-/** `deno run` obeys these variables, which users set for other programs. They are removed. */
+/**
+ * The variables that Deno and its libraries obey, as patterns of the shell. Users set them for other
+ * programs, so they are hidden from Deno. Whole families are named, because each release adds to them.
+ */
 export const FOREIGN_VARIABLES = [
-  "DENO_COMPAT",
-  "DENO_COVERAGE_DIR",
-  "DENO_V8_FLAGS",
-  "NODE_OPTIONS",
-  "OTEL_DENO",
+  ...["DENO", "X_DENO", "NODE", "NPM_CONFIG", "JSR", "OTEL", "RUST", "TOKIO", "SSL_CERT"]
+    .map((family) => `${family}_*`),
+  "SSLKEYLOGFILE",
+  "CDN_LOOP",
+  "COMPLETE",
 ];
+
+// The names of variables have no case on Windows.
+const FOREIGN_NAME = new RegExp(`^(${FOREIGN_VARIABLES.join("|").replaceAll("*", ".*")})$`, "i");
+
+/** @param {string} name */
+export function isForeignVariable(name) {
+  return FOREIGN_NAME.test(name);
+}
 
 /**
  * Programs under `keva lock` must get the variables of the user. So for each one that is changed or
@@ -87,4 +98,20 @@ export function variablesFor(flags) {
     DENO_NO_UPDATE_CHECK: "1", // Otherwise Deno asks its download server for a newer version.
     _KEVA_DENO_FLAGS: flags.join(" "), // For child processes; see src/platform/process/launcher.ts.
   };
+}
+
+/**
+ * The environment for `deno run` with these flags.
+ * @param {Readonly<Record<string, string | undefined>>} given
+ * @param {readonly string[]} flags
+ * @returns {Record<string, string | undefined>}
+ */
+export function environmentFor(given, flags) {
+  const own = variablesFor(flags);
+  const env = { ...given };
+  for (const name of [...Object.keys(given).filter(isForeignVariable), ...Object.keys(own)]) {
+    env[FORMER_PREFIX + name] = name in given ? `=${given[name]}` : "";
+    delete env[name];
+  }
+  return { ...env, ...own };
 }

@@ -9,13 +9,7 @@ import { readFileSync } from "node:fs";
 import { constants } from "node:os";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import {
-  FLAGS,
-  FOREIGN_VARIABLES,
-  FORMER_PREFIX,
-  PERMISSIONS,
-  variablesFor,
-} from "./deno_options.js";
+import { environmentFor, FLAGS, PERMISSIONS } from "./deno_options.js";
 import { findDeno } from "./find_deno.js";
 
 const MAIN = fileURLToPath(new URL("../../dist/npm/cli/main.js", import.meta.url));
@@ -60,12 +54,8 @@ function chainToNpx() {
 }
 
 const flags = [...FLAGS, ...PERMISSIONS];
-const env = { ...process.env, ...variablesFor(flags) };
+const env = environmentFor(process.env, flags);
 env.KEVA_LAUNCHER = String(process.pid); // See src/platform/process/launcher.ts.
-for (const name of [...FOREIGN_VARIABLES, ...Object.keys(variablesFor(flags))]) {
-  env[FORMER_PREFIX + name] = name in process.env ? `=${process.env[name]}` : "";
-}
-for (const name of FOREIGN_VARIABLES) delete env[name];
 
 const child = spawn(denoOrFail(), ["run", ...flags, MAIN, ...process.argv.slice(2)], {
   stdio: "inherit",

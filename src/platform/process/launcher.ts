@@ -62,6 +62,19 @@ export function commandToSpawnSelf(
   return new Deno.Command(Deno.execPath(), { ...options, args: [...prefix, ...args] });
 }
 
+/**
+ * Does for a binary what a launcher does before the start. The runtime reads most of its variables,
+ * such as those that add certificate authorities, only when it needs them.
+ */
+export function hideVariables(isForeign: (name: string) => boolean): void {
+  const variables = Deno.env.toObject();
+  for (const [name, value] of Object.entries(variables)) {
+    if (!isForeign(name) || FORMER_PREFIX + name in variables) continue;
+    Deno.env.set(FORMER_PREFIX + name, `=${value}`);
+    Deno.env.delete(name);
+  }
+}
+
 /** The environment as it was before a launcher changed it for this program. */
 export function envBeforeLauncher(): Record<string, string> {
   const { [VARIABLE]: _, [DROPPED_VARIABLE]: dropped = "", ...variables } = Deno.env.toObject();
