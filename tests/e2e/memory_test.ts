@@ -61,7 +61,7 @@ clusterTest(
     const items = new ManyItems(25_000, { valueBytes: 1, prefix });
     await items.write(node);
     const fullBytes = await residentBytes(node);
-    assert.equal((await cluster.keva(["delete", "--prefix", "k", "--timeout", "60s"])).code, 0);
+    assert.equal((await cluster.keva(["delete", "--raw-prefix", "k", "--timeout", "60s"])).code, 0);
     await until(
       "less memory",
       async () => await residentBytes(node) < fullBytes - 0.5 * items.count * prefix.length,

@@ -17,6 +17,7 @@ import {
   ifRevisionOption,
   timeoutOption,
 } from "../io/options.ts";
+import { checkPrefixReach, rawPrefixOption } from "../io/prefix_reach.ts";
 import { checkUndoFits, planUndo, type UndoPlan } from "../history/undo_plan.ts";
 
 const EPILOGUE = `
@@ -28,6 +29,7 @@ Examples:
   keva delete greeting
   keva delete greeting --if-revision 42
   keva delete --prefix users/ --dry-run
+  keva delete --raw-prefix session:
   keva delete --prefix '' --all`;
 
 /** Keys deleted per transaction. It is below the limit, because other clients may add keys. */
@@ -40,7 +42,8 @@ export function deleteCommand(context: Context) {
     .argument("<key>", "the key")
     .addOption(ifRevisionOption().conflicts("prefix"))
     .addOption(idempotencyKeyOption().conflicts("prefix"))
-    .option("--prefix", "remove all keys that begin with KEY")
+    .option("--prefix", "remove all keys that begin with KEY, which ends with a slash")
+    .addOption(rawPrefixOption().implies({ prefix: true }))
     .option("--dry-run", "with --prefix: print the keys, and delete nothing")
     .option("--all", "with --prefix and an empty KEY: confirm that every item is to be removed")
     .option(
@@ -54,9 +57,7 @@ export function deleteCommand(context: Context) {
     .action(async (text, options) => {
       if (options.prefix) {
         const prefix = parsePrefix(text, options);
-        if (prefix.length === 0 && !options.all && !options.dryRun) {
-          throw usageError("every key begins with an empty prefix; add --all to remove every item");
-        }
+        checkPrefixReach(prefix, { ...options, all: options.all ?? options.dryRun });
         const client = await connect(context, options);
         const plan = await planUndo(context, client);
         const target = { prefix, flags: options, asJob: plan.asJob };

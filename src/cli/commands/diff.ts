@@ -70,7 +70,9 @@ export function diffCommand(context: Context) {
       let isEmpty = true;
       const visit = async (one: Difference) => {
         isEmpty = false;
-        await context.stdout.send(json ? differenceJsonLine(one) : differenceLines(one, zone));
+        await context.stdout.send(
+          json ? differenceJsonLine(one) : differenceLines(one, { zone, showsValues: true }),
+        );
       };
       if (backup === undefined) {
         const span = { since: since ?? 0, until, job };

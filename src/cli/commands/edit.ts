@@ -23,6 +23,7 @@ import { TEXT_TYPE } from "../formats/entry.ts";
 import { jsonOfStored, warnOfKind, withKeptType } from "../formats/kept_type.ts";
 import { clashWarnings } from "../formats/neighbours.ts";
 import { connectionWords } from "../io/connection_flags.ts";
+import { isBlank } from "../io/input.ts";
 import { onSignals } from "../io/interruption.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
 import { warn } from "../io/messages.ts";
@@ -36,7 +37,7 @@ const EPILOGUE = `
 The editor is $VISUAL, else $EDITOR, else vi. The value is stored only if nobody has changed the key
 meanwhile, and keeps its content type, expiry and lease. If it cannot be stored, the draft stays in
 a private file, which the message names. A line end that the editor adds at the end is removed.
-An object or list of JSON must stay valid.
+An object or list of JSON must stay valid, and an emptied draft stores nothing.
 
 Examples:
   keva edit shop/DATABASE_URL
@@ -68,6 +69,14 @@ export function editCommand(context: Context) {
         draft.remove();
         if (!edited.ok) throw new CommandError(`${edited.error}; nothing was stored`);
         return context.stdout.write("the value was not changed\n");
+      }
+      if (isBlank(value)) {
+        draft.remove();
+        throw new CommandError(
+          `the draft is empty, so nothing was stored; for an empty value, run keva put ${
+            printedKey(key)
+          } ""`,
+        );
       }
       draft.write(value);
       const kept = `your draft is in ${shellPath(draft.path)}`;

@@ -47,6 +47,8 @@ export function electCommand(context: Context) {
         const { before, command } = splitAtDoubleDash(context, args);
         if (before.length > 2) throw usageError("write -- before the command");
         if (options.json) throw usageError("--json needs --show or --listen");
+        // To --listen, an empty value would look like no leader.
+        if (before[1] === "") throw usageError("the value is empty; give one, or leave it out");
         const value = before[1] ?? context.hostname();
         return await runWithLock(context, { ...options, name, value, command });
       }

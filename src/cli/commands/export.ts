@@ -1,5 +1,6 @@
 /** `keva export`: writes items as lines of JSON, or as configuration. */
 
+import { Argument } from "@commander-js/extra-typings";
 import {
   asFolder,
   CommandError,
@@ -18,7 +19,7 @@ import { cannotWrite } from "../formats/output.ts";
 import { separatorOption } from "../formats/variable_name.ts";
 import { itemCountText, ProgressCounter } from "../io/counter.ts";
 import { runInterruptibly } from "../io/interruption.ts";
-import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
+import { keyBase64Option, keyHexOption, parsePrefix } from "../io/key_argument.ts";
 import { warn } from "../io/messages.ts";
 import {
   clientCommand,
@@ -26,6 +27,7 @@ import {
   pastRevisionOption,
   timeoutOption,
 } from "../io/options.ts";
+import { allKeysOption, checkPrefixGiven } from "../io/prefix_reach.ts";
 
 const EPILOGUE = `
 All items are from the same moment, without those that the caller may not read and watch. A file or
@@ -50,10 +52,11 @@ export function exportCommand(context: Context) {
   return clientCommand("export")
     .summary("write keys as a configuration file, a directory or lines of JSON")
     .description("Writes all items whose keys begin with PREFIX, in key order.")
-    .addArgument(prefixArgument())
+    .addArgument(new Argument("[prefix]", "only keys that begin with this (default: all keys)"))
     .addOption(formatOption("the format to write (default: jsonl)"))
     .option("-f, --file <path>", "write to this file or new directory instead of standard output")
     .option("--prefix <prefix>", "the same as PREFIX")
+    .addOption(allKeysOption())
     .addOption(separatorOption())
     .addOption(pastRevisionOption(context))
     .option("--stale", "read from one node only, which may lag behind")
@@ -63,14 +66,16 @@ export function exportCommand(context: Context) {
     .addOption(timeoutOption())
     .addHelpText("after", EPILOGUE)
     .action(async (argument, options) => {
-      if (argument !== "" && options.prefix !== undefined) {
+      if (argument !== undefined && options.prefix !== undefined) {
         throw usageError("give the prefix as an argument or by --prefix, not both");
       }
-      const { file, format = "jsonl", prefix: text = argument } = options;
+      const { file, format = "jsonl", prefix: text = argument ?? "" } = options;
       if (options.separator !== undefined && format !== "env") {
         throw usageError("--separator is for the names of variables; add --format env");
       }
       const given = parsePrefix(text, options);
+      // Only the plain dump goes without a prefix. A program's settings must not get all secrets.
+      if (argument !== undefined || format !== "jsonl") checkPrefixGiven(given, options);
       const prefix = format === "jsonl" ? given : asFolder(given);
       const named = file !== undefined && options.format === undefined && formatOfFile(file);
       if (named === "env" || named === "yaml" || named === "toml") {
@@ -110,7 +115,7 @@ async function exportItems(
     await sink.finish();
     counter.clear();
     if (counter.items === 0 && file === undefined && FILE_NAME.test(text)) {
-      warn(context, noSuchPrefix(text));
+      throw new CommandError(noSuchPrefix(text));
     }
     context.stderr.write(`exported ${itemCountText(counter.items)} as of revision ${revision}\n`);
   } catch (error) {

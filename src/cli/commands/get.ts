@@ -1,6 +1,6 @@
 /** `keva get`: prints a value. */
 
-import { CommandError, escapeForTerminal, printedKey } from "../../base/mod.ts";
+import { CommandError, escapeForTerminal, printedKey, usageError } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
 import { keyValueJsonLine } from "../io/json_line.ts";
@@ -48,6 +48,11 @@ export function getCommand(context: Context) {
     .action(async (text, options) => {
       if (options.prefix) {
         const prefix = parsePrefix(text, options);
+        if (prefix.length === 0) {
+          throw usageError(
+            'the prefix is empty; name one, or run "keva list --values" for all keys',
+          );
+        }
         const client = await connect(context, options);
         const items = client.list({ prefix, values: true, ...clientReadOptions(options) });
         return await printItems(context, items, options);

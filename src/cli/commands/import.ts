@@ -38,7 +38,20 @@ import { permissionError } from "../history/permission.ts";
 import { parsePrefix } from "../io/key_argument.ts";
 import { readLines } from "../io/lines.ts";
 import { printNotice, warn } from "../io/messages.ts";
-import { clientCommand, timeoutOption, wholeNumberParser } from "../io/options.ts";
+import {
+  clientCommand,
+  previewValuesOption,
+  showsValues,
+  timeoutOption,
+  wholeNumberParser,
+} from "../io/options.ts";
+import {
+  allKeysOption,
+  checkPrefixReach,
+  rawPrefixOption,
+  type ReachFlags,
+} from "../io/prefix_reach.ts";
+import { mayBeEmpty } from "../io/unset_values.ts";
 import { checkUndoFits, checkUndoKept, planUndo, type UndoPlan } from "../history/undo_plan.ts";
 import { clashesOf } from "../formats/import_clashes.ts";
 
@@ -53,6 +66,8 @@ value64 (base64), contentType and expiresMs. The output of "keva list --values -
 ones. One that has expired is deleted at once, so its key is gone. No item that expires replaces a key
 with a lease. One that names a lease is left out if that has ended.
 
+An input without keys is refused. Without a terminal, --dry-run prints values only with --values.
+
 If an import fails, the message says what was stored. It is safe to run it again. The command that
 undoes the stored changes goes to standard error.
 
@@ -66,12 +81,13 @@ const PARALLEL = 32;
 /** The limit of `--parallel`: half of the TLS handshakes that a node allows per address. */
 const PARALLEL_MAX = limits.halfOpenClientsPerAddressMax / 2;
 
-type ImportOptions = ConnectOptions & {
+type ImportOptions = ConnectOptions & ReachFlags & {
   /** Undefined: standard input. */
   readonly file: string | undefined;
   readonly prefix?: string | undefined;
   readonly format?: Format | undefined;
   readonly dryRun?: true | undefined;
+  readonly values?: true | undefined;
   readonly prune?: true | undefined;
   readonly hidden?: true | undefined;
   readonly document?: number | undefined;
@@ -84,7 +100,11 @@ export function importCommand(context: Context) {
     .summary("store a configuration file, a directory or an export")
     .description("Stores the settings of a file or directory as keys, or the items of an export.")
     .argument("[file]", "the file or directory to read (default: standard input)")
-    .option("--prefix <prefix>", "store configuration under this prefix, such as shop/")
+    .addOption(
+      mayBeEmpty(
+        new Option("--prefix <prefix>", "store configuration under this prefix, such as shop/"),
+      ),
+    )
     .addOption(formatOption("the format of FILE, if its name does not show it"))
     .option(
       "--document <number>",
@@ -92,7 +112,10 @@ export function importCommand(context: Context) {
       wholeNumberParser("It must be a whole number from 1.", { min: 1 }),
     )
     .option("--dry-run", "show the changes, and store nothing")
+    .addOption(previewValuesOption())
     .option("--prune", "delete the keys under the prefix that FILE does not have")
+    .addOption(rawPrefixOption())
+    .addOption(allKeysOption())
     .option("--hidden", "include the files of a directory whose names begin with a dot")
     .option("-f, --file <path>", "the same as FILE")
     .option(
@@ -154,7 +177,9 @@ async function importConfiguration(
   if (document !== undefined && format !== "yaml") {
     throw usageError("only YAML has several documents; leave out --document");
   }
-  const prefix = asFolder(parsePrefix(prefixText, {}));
+  const given = parsePrefix(prefixText, {});
+  const prefix = options.rawPrefix ? given : asFolder(given);
+  if (options.prune) checkPrefixReach(prefix, options);
   const { readImportSource } = await import("../formats/configuration.ts");
   const source = await readImportSource(context, {
     file,
@@ -164,13 +189,16 @@ async function importConfiguration(
     withHidden: hidden,
   });
   if (source.items.length === 0) {
-    // An empty file is what a failed command leaves behind, so it must not prune everything.
-    const empty = `${file ?? "the input"} has no keys`;
-    if (options.prune) throw new CommandError(`${empty}; to delete all, use keva delete --prefix`);
-    warn(context, empty);
+    const hint = options.prune ? "; to delete all, use keva delete --prefix" : "";
+    throw new CommandError(`${emptyInputText(file)}${hint}`);
   }
   const client = await connect(context, options);
   await importChanges(context, source, { ...options, client, under: prefix });
+}
+
+/** An empty file is what a failed command leaves behind, so its import must not succeed. */
+function emptyInputText(file: string | undefined): string {
+  return `${file ?? "the input"} has no keys`;
 }
 
 async function importChanges(
@@ -218,7 +246,7 @@ async function importChanges(
       const doubt = "keys that you may not read are shown as added, and the import may be refused";
       warn(context, `${doubt}: ${denied.message}`);
     }
-    for (const change of changes) stdout.write(changeLines(change));
+    for (const change of changes) stdout.write(changeLines(change, showsValues(context, options)));
     return stdout.write(`${counts} (dry run; nothing was stored)\n`);
   }
   const revisions: number[] = [];
@@ -300,6 +328,7 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
     const writes = { ...written, isPrefixDenied: true };
     throw withUndo(error, target(), importer.doubtful > 0 ? inDoubt(writes, plan) : writes);
   }
+  if (!importer.hasBegun) throw new CommandError(emptyInputText(file));
   if (held > 0) {
     warn(
       context,

@@ -16,6 +16,7 @@ import {
   timeoutOption,
   wholeNumberParser,
 } from "../io/options.ts";
+import { mayBeEmpty } from "../io/unset_values.ts";
 
 /** The help for the lines of `keva list --values` and `keva get --prefix`. */
 export const ITEM_LINES_HELP =
@@ -48,7 +49,7 @@ export function listCommand(context: Context) {
       "--delimiter <text>",
       "print one level: group keys into folders that end with this, such as /",
     )
-    .option("--start <key>", "begin with this key")
+    .addOption(mayBeEmpty(new Option("--start <key>", "begin with this key")))
     .option("--end <key>", "end before this key")
     .option("--reverse", "print the last key first")
     .addOption(

@@ -8,7 +8,7 @@ import type { Context } from "../context.ts";
 import { type Stored, TEXT_TYPE } from "../formats/entry.ts";
 import { jsonOfStored, typedVariants, withKeptType } from "../formats/kept_type.ts";
 import { clashWarnings, hasTypedNeighbour } from "../formats/neighbours.ts";
-import { readWholeInput } from "../io/input.ts";
+import { isBlank, readWholeInput } from "../io/input.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
 import { warn } from "../io/messages.ts";
 import {
@@ -20,10 +20,12 @@ import {
   parseSeconds,
   timeoutOption,
 } from "../io/options.ts";
+import { mayBeEmpty } from "../io/unset_values.ts";
 import { withCompletionKind } from "../io/value_kind.ts";
 
 const EPILOGUE = `
-Without VALUE and --file, the value is read from standard input.
+Without VALUE and --file, the value is read from standard input. Empty input is refused: an empty
+value is written as "".
 
 Without --content-type, a key that holds JSON or an imported number, boolean or list keeps its type
 if the new value fits it. Otherwise programs get a string until you correct it, and a warning says so.
@@ -42,7 +44,11 @@ export function putCommand(context: Context) {
     .argument("<key>", "the key")
     .argument("[value]", "the value, as text")
     .option("-f, --file <path>", "read the value from this file")
-    .option("--content-type <type>", "the type that is stored and returned with the value")
+    .addOption(
+      mayBeEmpty(
+        new Option("--content-type <type>", "the type that is stored and returned with the value"),
+      ),
+    )
     .option(
       "--ttl <time>",
       "the item expires after this time, in seconds or as in 10m",
@@ -158,5 +164,11 @@ async function readValue(
     "there is no value; give it as an argument (after -- if it begins with a hyphen), " +
     "by --file, or through a pipe";
   const value = await readWholeInput(context, { file, missing });
+  if (isBlank(value)) {
+    const name = file === undefined || file === "-" ? "standard input" : file;
+    throw usageError(
+      `there is no value, because ${name} is empty; to store an empty value, give "" as VALUE`,
+    );
+  }
   return { value, contentType: "application/octet-stream" };
 }

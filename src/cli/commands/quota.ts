@@ -12,6 +12,7 @@ import {
   parsePrefix,
 } from "../io/key_argument.ts";
 import { clientCommand, impliedPrefixOption, parseByteSize, timeoutOption } from "../io/options.ts";
+import { checkPrefixReach, rawPrefixOption } from "../io/prefix_reach.ts";
 import { quotaTable } from "../io/quota_table.ts";
 import { type CompletionKind, withCompletionKind } from "../io/value_kind.ts";
 
@@ -49,8 +50,10 @@ function setCommand(context: Context) {
     .summary("set the quota of a prefix")
     .description("Sets the quota of a prefix. Items that are there already stay.")
     .addArgument(new Argument("<size>", "such as 500KiB, 100MiB or 2GB").argParser(parseByteSize))
+    .addOption(rawPrefixOption())
     .action(async (text, bytes, options) => {
       const prefix = prefixOf(text, options);
+      checkPrefixReach(prefix, { ...options, all: text === "*" });
       await (await connect(context, options)).setQuota(prefix, bytes);
       context.stdout.write(`set the quota of ${shown(prefix)} to ${bytesText(bytes)}\n`);
     });

@@ -13,12 +13,18 @@ import {
   MOMENT_HELP,
   parseSelection,
   prefixOption,
-  SELECTION_HELP,
   selectionArgument,
 } from "../history/selection.ts";
 import { keyBase64Option, keyHexOption } from "../io/key_argument.ts";
 import { warn } from "../io/messages.ts";
-import { clientCommand, momentOption, timeoutOption } from "../io/options.ts";
+import {
+  clientCommand,
+  momentOption,
+  previewValuesOption,
+  showsValues,
+  timeoutOption,
+} from "../io/options.ts";
+import { allKeysOption, checkPrefixReach, rawPrefixOption } from "../io/prefix_reach.ts";
 import { ageIdentityOption } from "../backup/age_keys.ts";
 import { clusterIdOption, withScratch } from "../backup/backup_place.ts";
 import { HeldRevert } from "../../client/mod.ts";
@@ -27,8 +33,8 @@ import { revertFromBackup, revertFromHistory } from "../history/reverting.ts";
 import { planUndo } from "../history/undo_plan.ts";
 
 const EPILOGUE = `
-${SELECTION_HELP}
-You need the permissions to read and to write all of them.
+KEY stands for all keys that begin with it if it ends with a slash, or with --raw-prefix. You need
+the permissions to read and to write all of them. Without a terminal, values need --values.
 
 A revert is an ordinary write: watchers see it, and it can be reverted. With
 --from, it undoes only the changes up to that moment. A key that has changed
@@ -61,6 +67,8 @@ export function revertCommand(context: Context) {
     .description("Gives keys the items that they had at a moment. It shows the changes, and asks.")
     .addArgument(selectionArgument())
     .addOption(prefixOption())
+    .addOption(rawPrefixOption().implies({ prefix: true }))
+    .addOption(allKeysOption())
     .addOption(exactOption())
     .addOption(momentOption(context, "--to", "the moment to go back to"))
     .addOption(momentOption(context, "--from", "undo only the changes up to this moment"))
@@ -71,6 +79,7 @@ export function revertCommand(context: Context) {
     )
     .option("--leased", "also revert keys that have another lease now")
     .option("--dry-run", "show all changes, and make none")
+    .addOption(previewValuesOption())
     .option("-y, --yes", "do not ask")
     .addOption(jobOption()).addOption(backupOption()).addOption(clusterIdOption()).addOption(
       ageIdentityOption(),
@@ -84,6 +93,9 @@ export function revertCommand(context: Context) {
       const { stdin, stdout } = context;
       if ((options.to ?? options.backup) === undefined) throw missingMoment("--to");
       const selection = parseSelection(text, options);
+      if (selection.prefix) {
+        checkPrefixReach(selection.prefix, { ...options, all: options.all ?? dryRun });
+      }
       if (!dryRun && !yes && !(stdin.isTerminal && stdout.isTerminal)) {
         throw usageError("add --yes or --dry-run, because no terminal can be asked");
       }
@@ -106,6 +118,7 @@ export function revertCommand(context: Context) {
           conflicts,
           dryRun,
           yes,
+          showsValues: showsValues(context, options),
           isDenied: !!denied,
         };
         await (backup === undefined

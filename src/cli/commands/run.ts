@@ -15,6 +15,7 @@ import {
   timeoutOption,
   waitOption,
 } from "../io/options.ts";
+import { allKeysOption, checkPrefixGiven } from "../io/prefix_reach.ts";
 import { cannotRunError } from "../programs/cannot_run.ts";
 import { KeyEnvironment } from "../programs/key_environment.ts";
 import { readiness } from "../programs/readiness.ts";
@@ -52,6 +53,7 @@ export function runCommand(context: Context) {
     .description("Runs COMMAND with the keys under each PREFIX as environment variables.")
     .usage("[options] [prefix...] -- command...")
     .argument("[prefix...]", "a slash is added to a prefix that ends in a letter or digit")
+    .addOption(allKeysOption())
     .option("--restart", "restart COMMAND once for each batch of changes to its variables")
     .option("--one-at-a-time <name>", "like --restart, but in turn with the instances of this name")
     .option("--ready <line>", "a shell command that succeeds once COMMAND is ready")
@@ -95,6 +97,7 @@ export function runCommand(context: Context) {
       const command = dashes === -1 ? [] : context.args.slice(dashes + 1);
       const prefixes = words.slice(0, words.length - command.length)
         .map((text) => asFolder(parsePrefix(text, {})));
+      for (const prefix of prefixes) checkPrefixGiven(prefix, options);
       const { register, oneAtATime, restart = oneAtATime !== undefined } = options;
       if (!command[0]) {
         throw usageError(
@@ -108,10 +111,10 @@ export function runCommand(context: Context) {
       if (oneAtATime === undefined && ["ready", "readyWithin", "settle"].some(isGiven)) {
         throw usageError("--ready, --ready-within and --settle need --one-at-a-time");
       }
-      if (options.ready === "" || (isGiven("readyWithin") && !options.ready)) {
+      if (isGiven("readyWithin") && !options.ready) {
         throw usageError("give --ready a command that succeeds once the program is ready");
       }
-      if (oneAtATime === "" || oneAtATime?.startsWith("--")) {
+      if (oneAtATime?.startsWith("--")) {
         throw usageError("give --one-at-a-time a name, such as restarts/shop");
       }
       const folder = oneAtATime && asFolder(parsePrefix(oneAtATime, {}));
@@ -158,7 +161,7 @@ export function runCommand(context: Context) {
 function registered(text: string, previous: unknown): { key: string; value: string } {
   if (previous !== undefined) throw new InvalidArgumentError("Only one key can be registered.");
   const at = text.indexOf("=");
-  if (at > 0) return { key: text.slice(0, at), value: text.slice(at + 1) };
+  if (at > 0 && at < text.length - 1) return { key: text.slice(0, at), value: text.slice(at + 1) };
   throw new InvalidArgumentError("It must be KEY=VALUE, as in services/shop/host1=10.0.0.5:8080.");
 }
 

@@ -1,6 +1,6 @@
 /** `keva txn`: checks, reads and changes several keys in one transaction. */
 
-import { fromUtf8, limits, usageError } from "../../base/mod.ts";
+import { fromBase64, fromUtf8, limits, usageError, utf8 } from "../../base/mod.ts";
 import type { Transaction, TransactionResult } from "../../client/mod.ts";
 import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
@@ -14,12 +14,18 @@ import {
   idempotencyKeyOption,
   timeoutOption,
 } from "../io/options.ts";
+import {
+  allKeysOption,
+  checkPrefixReach,
+  rawPrefixOption,
+  type ReachFlags,
+} from "../io/prefix_reach.ts";
 
 const EPILOGUE = `
 Input and output are JSON in the format of POST /v1/storage/txn. If all "checks" hold, the steps
 in "then" are executed, otherwise those in "else". Either all steps take effect or none. Checks:
 revision, exists, absent, value. Steps: get, put, delete, delete-range, sum, min, max, append. The
-exit code is 0 for both branches.
+exit code is 0 for both branches. The prefix of a delete-range ends with a slash.
 
 Example, which changes a counter and a log together:
   echo '{"then": [{"op": "sum", "key": "visits", "value": 1},
@@ -34,6 +40,8 @@ export function txnCommand(context: Context) {
     .argument("[file]", "the file with the transaction (default: standard input)")
     .option("-f, --file <path>", "the same as FILE")
     .option("--json", "has no effect, because the output is always JSON")
+    .addOption(rawPrefixOption())
+    .addOption(allKeysOption())
     .addOption(idempotencyKeyOption())
     .addOption(timeoutOption())
     .addHelpText("after", EPILOGUE)
@@ -42,6 +50,7 @@ export function txnCommand(context: Context) {
         throw usageError("give the file as an argument or by --file, not both");
       }
       const transaction = await read(context, file ?? options.file);
+      checkDeletedRanges(transaction, options);
       const client = await connect(context, options);
       const answer = await client.txn(transaction, clientWriteOptions(options));
       const { revision, branch, failedCheck } = answer;
@@ -81,6 +90,24 @@ function faultIn(json: unknown): string | null {
     if (at >= 0) return `number ${at + 1} in "${name}" is not an object`;
   }
   return null;
+}
+
+function checkDeletedRanges(transaction: Transaction, flags: ReachFlags): void {
+  for (const step of [...transaction.then ?? [], ...transaction.else ?? []]) {
+    if (step.op !== "delete-range") continue;
+    const [prefix, start, end] = ["prefix", "start", "end"].map((name) => bytesIn(step, name));
+    if (prefix) checkPrefixReach(prefix, flags);
+    else if (!flags.all && (start?.length === 0 || end?.length === 0)) {
+      throw usageError("a delete-range has an empty start or end; name a key, or add --all");
+    }
+  }
+}
+
+/** Undefined if the field is absent or malformed, which the node reports. */
+function bytesIn(step: Readonly<Record<string, unknown>>, name: string): Uint8Array | undefined {
+  const [text, encoded] = [step[name], step[`${name}Base64`]];
+  if (typeof text === "string") return utf8(text);
+  return typeof encoded === "string" ? fromBase64(encoded) ?? undefined : undefined;
 }
 
 function shown(result: TransactionResult): Record<string, unknown> {

@@ -4,12 +4,10 @@ import {
   bytesEqual,
   CommandError,
   concat,
-  escapedValuePreview,
   hasPrefix,
   latin1Text,
   limits,
   printableText,
-  printedKey,
   quotaBytesOf,
   timeText,
 } from "../../base/mod.ts";
@@ -20,6 +18,7 @@ import {
   type TransactionStep,
 } from "../../client/mod.ts";
 import { describeError } from "../error.ts";
+import { itemText } from "../history/difference_lines.ts";
 import type { Stored } from "./entry.ts";
 
 type Quotas = HistoryRoom["quotas"];
@@ -122,10 +121,13 @@ function rangeOf(changes: readonly Change[]): { start: Uint8Array; end?: Uint8Ar
   return { start: first.key, ...end.length <= limits.keyBytesMax && { end } };
 }
 
-/** A change as lines of a diff. Values are shown whole, as they may differ only at the end. */
-export function changeLines({ key, item, before, hasOtherEnd }: Change): string {
+/** A change as lines of a diff. */
+export function changeLines(
+  { key, item, before, hasOtherEnd }: Change,
+  showsValues: boolean,
+): string {
   const line = (sign: string, value: Uint8Array, note = "") =>
-    `${sign} ${printedKey(key)} ${escapedValuePreview(value, Infinity)}${note}\n`;
+    `${sign} ${itemText(key, showsValues ? value : undefined)}${note}\n`;
   const isSame = item && before && bytesEqual(before, item.value);
   const type = isSame && item.contentType !== "" ? `as ${printableText(item.contentType)}, ` : "";
   const isNoted = item && (isSame || hasOtherEnd || (item.lease ?? item.expiresMs) !== undefined);

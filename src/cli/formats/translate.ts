@@ -7,7 +7,7 @@ import { newMapping, type Tree } from "./tree.ts";
 type Translation = {
   readonly from: Syntax;
   readonly to: Syntax;
-  /** Takes the rest of a sentence that begins with the key. */
+  /** Takes the rest of a sentence that begins with the key. It quotes no value, which may be secret. */
   readonly warn: (warning: string) => void;
 };
 
@@ -48,9 +48,9 @@ function translatedLiteral(text: string, how: Translation): Tree | undefined {
   if (kind === "notFinite" && to === "yaml") {
     spelling = text.endsWith("nan") ? ".nan" : text.replace("inf", ".inf");
   }
-  if (isDisputed) warn(disputeOf(text));
+  if (isDisputed) warn("has a literal on which YAML 1.1 and 1.2 disagree; put it in quotes");
   else if (spelling === undefined) {
-    warn(`has ${text}, which ${to.toUpperCase()} lacks; it is written as a string`);
+    warn(`has a literal that ${to.toUpperCase()} lacks; it is written as a string`);
   }
   return spelling === undefined ? { kind: "string", text } : { kind: "literal", text: spelling };
 }
@@ -63,9 +63,9 @@ export function disputeOf(text: string): string {
 }
 
 function numberIn(text: string, { to, warn }: Translation): string {
-  if (to === "json" && isRoundedInteger(text)) warn(`has ${text}, which JavaScript rounds`);
+  if (to === "json" && isRoundedInteger(text)) warn("has a number that JavaScript rounds");
   if (to === "toml" && /^-?\d+$/.test(text) && BigInt.asIntN(64, BigInt(text)) !== BigInt(text)) {
-    warn(`has ${text}, which parsers of TOML may refuse because it exceeds 64 bits`);
+    warn("has a number of over 64 bits, which parsers of TOML may refuse");
   }
   // YAML 1.1 takes an exponent only after a point, and with a sign.
   return to === "yaml" ? text.replace(/^-?\d+(?=e)/i, "$&.0").replace(/e(?=\d)/i, "$&+") : text;

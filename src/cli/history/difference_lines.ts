@@ -27,12 +27,16 @@ const NEWLINE = 0x0a;
  * A line with - for the item that goes, and one with + for the item that comes. Of two texts with
  * several lines, only the changed ones are shown, indented below the key.
  */
-export function differenceLines({ key, before, after }: Difference, zone?: string): string {
+export function differenceLines(
+  { key, before, after }: Difference,
+  { zone, showsValues }: { readonly zone: string | undefined; readonly showsValues: boolean },
+): string {
   const isSameValue = before?.value && after?.value && bytesEqual(before.value, after.value);
   const hasOtherLifetime = before?.lease !== after?.lease || before?.expiresMs !== after?.expiresMs;
   const [old, now] = [before?.value, after?.value];
   const isLong = (value: Uint8Array) => value.subarray(0, -1).includes(NEWLINE);
-  const lines = old && now && !isSameValue && isLong(old) && isLong(now) && lineDiff(old, now);
+  const lines = showsValues && old && now && !isSameValue && isLong(old) && isLong(now) &&
+    lineDiff(old, now);
   // A byte order mark is no part of the lines, but may be the only difference.
   if (lines && lines.some(({ kind }) => kind === "added" || kind === "removed")) {
     const shown = lines.map(({ kind, text }) =>
@@ -44,9 +48,14 @@ export function differenceLines({ key, before, after }: Difference, zone?: strin
   const line = (sign: string, item: Version | null) => {
     if (item?.value === undefined) return "";
     const note = isSameValue || hasOtherLifetime ? ` (${propertiesText(item, zone)})` : "";
-    return `${sign} ${printedKey(key)} ${escapedValuePreview(item.value, Infinity)}${note}\n`;
+    return `${sign} ${itemText(key, showsValues ? item.value : undefined)}${note}\n`;
   };
   return line("-", before) + line("+", after);
+}
+
+/** Values are shown whole, as they may differ only at the end. */
+export function itemText(key: Uint8Array, value: Uint8Array | undefined): string {
+  return value ? `${printedKey(key)} ${escapedValuePreview(value, Infinity)}` : printedKey(key);
 }
 
 export function keptLine(key: Uint8Array, reason: keyof typeof KEPT): string {

@@ -5,7 +5,10 @@ import type { Difference, RevertOptions } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { differenceLines, keptLine } from "./difference_lines.ts";
 
-type Options = Pick<RevertOptions, "conflicts" | "leased"> & { readonly shownMax: number };
+type Options = Pick<RevertOptions, "conflicts" | "leased"> & {
+  readonly shownMax: number;
+  readonly showsValues: boolean;
+};
 
 export class RevertPreview {
   /** The number of keys that the revert changes, and that with the keys that stay as they are. */
@@ -34,7 +37,7 @@ export class RevertPreview {
 
   /** Returns whether the key will be written. To overwrite a key, `after` must be its present item. */
   async add(difference: Difference): Promise<boolean> {
-    const { leased, shownMax } = this.#options;
+    const { leased, shownMax, showsValues } = this.#options;
     const { key, before, after } = difference;
     const action = revertActionOf(difference, this.#options);
     if (hasEnded(difference)) this.ended++;
@@ -57,7 +60,7 @@ export class RevertPreview {
     if (this.all++ < shownMax) {
       const reversed = { key, before: after, after: before };
       await this.#context.stdout.send(
-        kept ? keptLine(key, kept) : differenceLines(reversed, this.#zone),
+        kept ? keptLine(key, kept) : differenceLines(reversed, { zone: this.#zone, showsValues }),
       );
     }
     return kept === undefined;

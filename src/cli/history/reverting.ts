@@ -35,6 +35,7 @@ type Reverting = Pick<RevertOptions, "conflicts"> & {
   readonly held: HeldRevert;
   readonly dryRun: boolean;
   readonly yes: boolean;
+  readonly showsValues: boolean;
   readonly isDenied: boolean;
 };
 
@@ -124,10 +125,10 @@ export async function revertFromBackup(
 }
 
 function newPreview(
-  { context, target: { leased }, conflicts, dryRun }: Reverting,
+  { context, target: { leased }, conflicts, dryRun, showsValues }: Reverting,
   shownMax = dryRun ? Infinity : SHOWN_KEYS_MAX,
 ): RevertPreview {
-  return new RevertPreview(context, { conflicts, leased, shownMax });
+  return new RevertPreview(context, { conflicts, leased, shownMax, showsValues });
 }
 
 /** The differences, with the present item in place of a later one that will be overwritten. */
@@ -170,7 +171,7 @@ function hasWork(shown: Shown): boolean {
   if (skipped > 0) reportSkipped(shown, skipped);
   else if (isPartlyDone && all === 0) context.stdout.write(DONE_ALREADY);
   else {
-    const hint = target.key && all === 0 ? " For all keys that begin with it, add --prefix." : "";
+    const hint = target.key && all === 0 ? " For a folder, add a slash." : "";
     const among = isDenied ? " among the keys that you may read" : "";
     context.stdout.write(`There is nothing to revert to revision ${revision}${among}.${hint}\n`);
   }

@@ -2,13 +2,12 @@
 
 import { Argument, Option } from "@commander-js/extra-typings";
 import { type KeyEncodingFlags, parsePrefix } from "../io/key_argument.ts";
+import { isFolder } from "../io/prefix_reach.ts";
 import { usageError } from "../../base/mod.ts";
 
 export type Selection =
   | { readonly key: Uint8Array; readonly prefix?: undefined }
   | { readonly prefix: Uint8Array; readonly key?: undefined };
-
-const SLASH = 0x2f;
 
 export const SELECTION_HELP =
   "KEY stands for all keys that begin with it if it ends with a slash or is empty, or with --prefix.";
@@ -37,10 +36,6 @@ export function parseSelection(
 ): Selection {
   const bytes = parsePrefix(text, options);
   return !options.exact && (options.prefix || isFolder(bytes)) ? { prefix: bytes } : { key: bytes };
-}
-
-export function isFolder(key: Uint8Array): boolean {
-  return key.length === 0 || key.at(-1) === SLASH;
 }
 
 export function backupOption() {

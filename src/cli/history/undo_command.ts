@@ -5,7 +5,8 @@ import type { RevertOptions } from "../../client/mod.ts";
 import type { PlaceFlags } from "../backup/backup_place.ts";
 import type { Context } from "../context.ts";
 import { type ConnectionFlags, connectionWords } from "../io/connection_flags.ts";
-import { isFolder, type Selection } from "./selection.ts";
+import { isFolder } from "../io/prefix_reach.ts";
+import type { Selection } from "./selection.ts";
 
 export type Target = Selection & {
   /** The flags with which this run has reached the cluster. */
@@ -29,7 +30,8 @@ export function revertCommandText(
   span: RevertSpan,
 ): string {
   const bytes = key ?? prefix;
-  const kind = key ? (isFolder(key) ? " --exact" : "") : isFolder(bytes) ? "" : " --prefix";
+  const reach = bytes.length === 0 ? " --all" : isFolder(bytes) ? "" : " --raw-prefix";
+  const kind = key ? (isFolder(key) ? " --exact" : "") : reach;
   const name = bytes.length === 0 ? '""' : printedKey(bytes);
   const words = Object.entries({
     "--backup": span.backup,

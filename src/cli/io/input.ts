@@ -54,6 +54,11 @@ export async function readWholeInput(context: Context, source: InputSource): Pro
   return concat(chunks);
 }
 
+/** Whether there is at most a line end, as after a failed command or the `echo` of nothing. */
+export function isBlank(input: Uint8Array): boolean {
+  return input.length <= 2 && /^(\r?\n)?$/.test(String.fromCharCode(...input));
+}
+
 /** Reads an invitation from `--file`, or joins it from the arguments if pasting has split it. */
 export async function readInvitation<T>(
   context: Context,

@@ -12,6 +12,7 @@ import {
   parseMoment,
   parseSize,
 } from "../../base/mod.ts";
+import { checkFlagValues } from "./unset_values.ts";
 import { withCompletionKind } from "./value_kind.ts";
 
 export function configFileOption() {
@@ -109,7 +110,8 @@ export function clientCommand(name: string) {
     .addOption(certOption())
     .addOption(privateKeyOption());
   for (const option of command.options) option.helpGroup(CONNECTION_HEADING);
-  return command.configureHelp({ groupItems: connectionOptionsLast });
+  return command.configureHelp({ groupItems: connectionOptionsLast })
+    .hook("preAction", (_, acting) => checkFlagValues(acting));
 }
 
 /** Commander lists groups in the order of their first options, which are those of the connection. */
@@ -248,6 +250,18 @@ export function afterRevisionOption() {
     "--after-revision <revision>",
     "a revision of the cluster that ran last, if that was restored after the backup was made",
   ).argParser(wholeNumberParser("It must be a whole number."));
+}
+
+export function previewValuesOption() {
+  return new Option("--values", "print the values of the changes, also without a terminal");
+}
+
+/** A job's log must not get secrets that the job never had, and so cannot mask. */
+export function showsValues(
+  { stdout }: { readonly stdout: { readonly isTerminal: boolean } },
+  { values }: { readonly values?: true | undefined },
+): boolean {
+  return values ?? stdout.isTerminal;
 }
 
 export function itemVersionsOption() {

@@ -45,7 +45,7 @@ test("import shows its changes, stores them at one revision, and prunes only its
   await t.client.put("app/lock", "", { lease: id });
   await Deno.writeTextFile(`${t.folder}/.env`, "A=1\nB=2\nSAME=0\n");
   const before = await t.stored();
-  const dry = await t.keva("import @/.env --prefix app --prune --dry-run");
+  const dry = await t.keva("import @/.env --prefix app --prune --dry-run --values");
   assert.match(
     dry.stdout,
     /^\+ app\/A 1\n- app\/B 0\n\+ app\/B 2\n- app\/OLD 0\napp\/: 1 added, 1 changed, 1 deleted, 1 un/,
@@ -158,7 +158,7 @@ test("import takes a list with leases, and leaves out those that have ended", as
   const { stdout: stdin } = await t.keva("list s/ --values --json --versions");
   await t.client.revokeLease(ended.id);
   await t.client.delete("s/a");
-  const preview = await t.keva("import --dry-run", { stdin });
+  const preview = await t.keva("import --dry-run --values", { stdin });
   assert.match(preview.stdout, /^\+ s\/a 1 \(with the lease \w+\)\n1 added/);
   assert.match(preview.stderr, /the lease has ended: 1 item/);
   assert.deepEqual(await t.stored(), {});
@@ -353,7 +353,7 @@ test("whole files and placeholders change without a warning, and edit corrects l
   }
   await t.keva("import --prefix p --format yaml", { stdin: "a:\nb: 5\nc: [1]" });
   assert.equal((await t.keva("put p/a 10.0.0.5")).stderr, "");
-  assert.match((await t.keva("edit p/b", editor(() => ""))).stderr, /get as null/);
+  assert.match((await t.keva("put p/b ")).stderr, /get as null/);
   await t.keva("edit p/b", editor(() => "6"));
   await t.keva("put p/c", { stdin: "[\n1,\n]" });
   await t.keva("edit p/c", editor(() => "[\n2\n]"));

@@ -136,16 +136,16 @@ Deno.test("import does not read from a terminal, and reports files that it canno
   assert.deepEqual([missing.exit, missing.stderr], [1, "keva: cannot read none: no such file\n"]);
 });
 
-Deno.test("export without matches succeeds, and warns if the prefix looks like a file", () =>
+Deno.test("export without matches succeeds, unless the prefix looks like a file", () =>
   withCluster(async (cluster) => {
     const plain = await on(cluster, ["export", "app/"]);
     assert.deepEqual([plain.exit, plain.stdout], [0, ""]);
     assert.match(plain.stderr, /^exported 0 items /);
     const { exit, stdout, stderr } = await on(cluster, ["export", "app.log"]);
-    assert.deepEqual([exit, stdout], [0, ""]);
+    assert.deepEqual([exit, stdout], [1, ""]);
     assert.match(
       stderr,
-      /^keva: warning: no key begins with app\.log; .*--file app\.log\nexported 0 /,
+      /^keva: no key begins with app\.log; .*--file app\.log\n$/,
     );
   }));
 

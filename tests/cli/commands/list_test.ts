@@ -33,7 +33,10 @@ Deno.test("list and get --prefix", (t) =>
         JSON.parse(await printed("list --delimiter / --limit 1 --json")),
         { key: btoa("app/"), keyText: "app/", folder: true },
       );
-      assert.match(await printed("list --delimiter="), /^2 .*--delimiter must have 1 to 64 bytes/);
+      assert.match(
+        await printed(`list --delimiter=${"/".repeat(65)}`),
+        /^2 .*--delimiter must have 1 to 64 bytes/,
+      );
     });
 
     await t.step("list accepts --prefix as get and delete do", async () => {

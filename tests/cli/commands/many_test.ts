@@ -96,7 +96,7 @@ Deno.test("delete --prefix that fails reports how many items were removed", asyn
     page(Array.from({ length: 4_001 }, (_, i) => ({ key: `${i}` }))),
     done({ revision: 4, branch: "then", results: [{ deleted: 4_000 }] }),
     problem(403, { code: "forbidden", effect: "none", detail: "No." }),
-  ], ["delete", "--prefix", "a"]);
+  ], ["delete", "--raw-prefix", "a"]);
   assert.equal(exit, 1);
   assert.match(stderr, /No\..*\nkeva: deleted 4000 items before that; run it again\n$/);
 });

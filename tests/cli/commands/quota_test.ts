@@ -42,7 +42,7 @@ Deno.test("quota sets, lists and removes prefixes of text, of bytes, and all key
     await run("put a&b/1 x");
     assert.equal(await run("quota set * 1GiB"), "set the quota of all keys to 1 GiB\n");
     await run("quota set a&b/ 2KiB");
-    await run("quota set ff00 0 --key-hex");
+    await run("quota set ff00 0 --key-hex --raw-prefix");
     assert.match(
       await run("quota list"),
       /^PREFIX USED QUOTA\n'\*' (\d+ \w+) 1 GiB\n'a&b\/' \1 2 KiB\n\/wA= \(base64\) 0 \w+ 0 \w+\n$/,

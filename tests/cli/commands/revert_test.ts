@@ -102,7 +102,7 @@ Deno.test("the history of a key ends with the item from before it", () =>
     await client.put("a", "new");
     assert.equal((await keva(`get a --revision ${revision}`)).stdout, "old");
     assert.match(
-      (await keva(`revert a --to ${revision} --yes`)).stdout,
+      (await keva(`revert a --to ${revision} --yes --values`)).stdout,
       /^- a new\n\+ a old\nReverted/,
     );
   }));
@@ -288,7 +288,7 @@ Deno.test("an import says beforehand and afterwards that expired items delete th
     const stdin = ["a", "b"].map((key) => `{"key":"${key}","value":"1","expiresMs":1}\n`).join("");
     assert.match(
       (await keva("import --dry-run", { stdin })).stdout,
-      /^- a live\n0 added, 0 changed, 1 deleted/,
+      /^- a\n0 added, 0 changed, 1 deleted/,
     );
     const imported = await keva("import", { stdin });
     assert.match(imported.stderr, /expired, and so deleted .*: 2 items/);
@@ -308,11 +308,14 @@ Deno.test("the dry run of an import compares and shows lifetimes and leases", ()
     const stdin = ["a", "b", "c", "d"]
       .map((key) => JSON.stringify({ key, value: "1", contentType: "a/b", expiresMs })).join("\n");
     const end = "until 2200-01-01T00:00:00.000Z, without a lease";
-    assert.deepEqual((await keva("import --dry-run", { stdin })).stdout.match(/^[+\d].*/gm), [
-      `+ a 1 (as a/b, ${end})`,
-      `+ d 1 (${end})`,
-      "1 added, 1 changed, 0 deleted, 1 unchanged (dry run; nothing was stored)",
-    ]);
+    assert.deepEqual(
+      (await keva("import --dry-run --values", { stdin })).stdout.match(/^[+\d].*/gm),
+      [
+        `+ a 1 (as a/b, ${end})`,
+        `+ d 1 (${end})`,
+        "1 added, 1 changed, 0 deleted, 1 unchanged (dry run; nothing was stored)",
+      ],
+    );
   }));
 
 Deno.test("the commands that delete and import print undo exactly their changes", () =>
@@ -320,14 +323,14 @@ Deno.test("the commands that delete and import print undo exactly their changes"
     for (const key of ["app/a", "apple", "-x"]) await client.put(key, "1");
     const before = await itemsOf(client);
     assert.equal(
-      (await keva("delete --prefix app --dry-run")).stdout,
+      (await keva("delete --raw-prefix app --dry-run")).stdout,
       "- app/a\n- apple\nwould delete 2 items (dry run; nothing was deleted)\n",
     );
     const items = '{"key":"app/a","value":"2"}\n{"key":"app/b/c","value":"2"}\n';
     const runs = [
-      ["delete --prefix app", ""],
+      ["delete --raw-prefix app", ""],
       ['delete --prefix "" --all', ""],
-      ["delete --prefix -- -", ""],
+      ["delete --raw-prefix -- -", ""],
       ["import --prefix app/ --format env --prune", "B=2\n"],
       ["import", items],
     ] as const;
@@ -370,7 +373,7 @@ Deno.test("the printed undo lists and keeps later writes, which can be overwritt
       0,
       "app/a=registered app/b=late app/c=old app/d=old app/e=new",
     ]);
-    const overwrite = `${undo.replace("skip", "overwrite")} --yes`;
+    const overwrite = `${undo.replace("skip", "overwrite")} --yes --values`;
     assert.match(
       (await keva(overwrite)).stdout,
       /^= app\/a .*lease.*\n- app\/b late\n\+ app\/b old\nSkipped 1 /,
@@ -543,7 +546,7 @@ Deno.test("with a small history, commands warn, and a revert completes without t
       for (const key of "abc") await client.put(`app/${key}`, "old");
       const warning = /only a backup .* storage.history_bytes/;
       assert.doesNotMatch(
-        (await keva("delete --prefix app/a --dry-run", { intercept })).stderr,
+        (await keva("delete --raw-prefix app/a --dry-run", { intercept })).stderr,
         warning,
       );
       for (const line of ["delete --prefix app/ --dry-run", "import --dry-run"]) {
@@ -646,7 +649,7 @@ Deno.test("a revert from backups keeps later writes, but not a repetition of the
 for (const quota of ["q/", "q/in_"]) {
   Deno.test(`an import that prunes completes if it fits the quota of ${quota}, or changes nothing`, () =>
     withKeva(async (keva, client) => {
-      await keva(`quota set ${quota} 300KiB`);
+      await keva(`quota set ${quota} 300KiB --raw-prefix`);
       const exitOf = async (name: string, length: number) => {
         const stdin = Array.from({ length }, (_, at) => `in_${name}${at}=${"v".repeat(600)}\n`)
           .join("");

@@ -58,7 +58,7 @@ Deno.test("an endless device is refused before anything is stored", () =>
       assert.match(refused.stderr, /longer than|more than/);
     }
     const empty = await on(cluster, ["put", "k", "--file", "/dev/null"], { overrides });
-    assert.equal(empty.exit, 0);
+    assert.match(empty.stderr, /null is empty/);
   }));
 
 Deno.test("a node can read its configuration from a pipe several times", async () => {
