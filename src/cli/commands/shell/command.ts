@@ -9,7 +9,7 @@ import { clientCommand } from "../../io/options.ts";
 import { ShellHistory } from "./history.ts";
 import { followMembers } from "./members.ts";
 import { splitWords } from "./words.ts";
-import { envWithoutProfileConflicts, SHELL_DIRECTORY } from "../../connect/connect.ts";
+import { envWithoutProfileConflicts } from "../../connect/connect.ts";
 
 const EPILOGUE = `
 Each line is a command without "keva", with quotes and backslashes as in other shells. The options
@@ -69,7 +69,7 @@ function environment(context: Context, command: Command): Readonly<Record<string
     if (typeof value !== "string") continue;
     // KEVA_TOKEN takes precedence over KEVA_TOKEN_FILE, so `--token-file` must unset it.
     if (name === "tokenFile") delete env["KEVA_TOKEN"];
-    if (name === "workingDirectory") env[SHELL_DIRECTORY] = value;
+    env[`--${option.name()}`] = value;
     env[`KEVA_${option.name().replaceAll("-", "_").toUpperCase()}`] = value;
   }
   return env;
