@@ -1,6 +1,6 @@
 # The image of Keva; see docs/containers.md. Build it in an unpacked release archive for Linux:
 #
-#   docker build --file deploy/Dockerfile --tag keva:0.4.0 .
+#   docker build --file deploy/Dockerfile --tag keva:0.5.0 .
 
 FROM debian:12-slim
 COPY keva /usr/local/bin/keva

@@ -1,7 +1,7 @@
 # Three replicas of Keva on one machine. docs/containers.md says how to make image and secrets.
 
 x-replica: &replica
-  image: keva:0.4.0
+  image: keva:0.5.0
   command:
     - replica
     - --dns=keva

@@ -17,7 +17,7 @@ spec:
     seccompProfile: { type: RuntimeDefault }
   containers:
     - name: recover
-      image: registry.example.com/keva:0.4.0
+      image: registry.example.com/keva:0.5.0
       command:
         - sh
         - -ec

@@ -85,7 +85,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: keva }
       containers:
         - name: keva
-          image: registry.example.com/keva:0.4.0
+          image: registry.example.com/keva:0.5.0
           args:
             - replica
             - --dns=keva-nodes.$(NAMESPACE).svc.cluster.local

@@ -8,7 +8,7 @@
  */
 
 /** The format levels that this version reads and writes. `CONTRIBUTING.md` says how to add one. */
-export const LEVELS: Levels = { min: 1, max: 4 };
+export const LEVELS: Levels = { min: 1, max: 5 };
 
 export type Levels = { readonly min: number; readonly max: number };
 
@@ -72,3 +72,8 @@ export const TIME_CORRECTION_FORMAT_LEVEL = 4;
 export const TERM_ID_FORMAT_LEVEL = 4;
 /** The change files of the continuous backup. */
 export const CHANGES_FORMAT_LEVEL = 4;
+
+// Level 5, not released yet, adds:
+
+/** An empty policy allows nothing, and a name keeps its age when its credentials are renewed. */
+export const IDENTITY_FORMAT_LEVEL = 5;

@@ -19,7 +19,7 @@ const FOLDERS = ["", "/wal", "/snapshots", "/values"];
  */
 async function stoppedNodes(options = {}): Promise<MemoryDisk> {
   const cluster = await SimCluster.started({ nodes: 3, snapshotEntries: 20, ...options });
-  await cluster.clock.until(() => cluster.node("n1").state.level === 4);
+  await cluster.clock.until(() => cluster.node("n1").state.level >= 4);
   for (let at = 0; at < ITEMS; at++) {
     await cluster.put("n1", `k${at}`, `<value ${at}>`);
     if (at !== ITEMS / 2) continue;

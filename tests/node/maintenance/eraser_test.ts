@@ -36,7 +36,7 @@ async function snapshot(cluster: SimCluster, id: string): Promise<void> {
 /** A cluster with the secret in an overwritten value, in a deleted key, and in a snapshot. */
 async function leaked(options: ConstructorParameters<typeof SimCluster>[0]): Promise<SimCluster> {
   const cluster = await SimCluster.started({ snapshotEntries: 20, ...options });
-  await cluster.clock.until(() => cluster.node("n1").state.level === 4);
+  await cluster.clock.until(() => cluster.node("n1").state.level >= 4);
   await cluster.put("n1", "kept", "as it was");
   await cluster.put("n1", "password", SECRET);
   await cluster.put("n1", `token/${SECRET}`, "x");

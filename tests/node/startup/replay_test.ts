@@ -96,6 +96,6 @@ Deno.test("A node knows the level in its log before it applies that", async () =
   cluster.levelMax.set(id, 2);
   assert.match(
     failure(await cluster.start(id)).reason,
-    /has format version 4, .* supports only those up to 2/,
+    /has format version 5, .* supports only those up to 2/,
   );
 });
