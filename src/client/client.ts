@@ -76,6 +76,7 @@ import type {
   Moment,
   NewToken,
   OpenInvitation,
+  OwnPermissions,
   PastChange,
   PolicyAddOptions,
   PolicyChange,
@@ -411,7 +412,7 @@ export class KevaClient {
       ...options.consistency === "stale" && { consistency: "stale" },
     };
     const target = withParameters("/v1/storage/watch", parameters);
-    const { onInterrupted } = options;
+    const { onInterrupted, onPartial } = options;
     const after = options.after ?? (from === undefined ? undefined : String(from - 1));
     const request = {
       target,
@@ -422,7 +423,7 @@ export class KevaClient {
       after,
       isStale: options.consistency === "stale",
     };
-    return watch(this.#transport, { ...request, timeoutMs, signal, onInterrupted });
+    return watch(this.#transport, { ...request, timeoutMs, signal, onInterrupted, onPartial });
   }
 
   /**
@@ -509,6 +510,7 @@ export class KevaClient {
         ...typeof fields["owner"] === "string" && { owner: fields["owner"] },
         remainingMs: Number(fields["remainingMs"]),
         ...keys && { keys },
+        ...fields["partial"] === true && { partial: true },
       };
     } catch (error) {
       if (isLeaseMissing(error)) return null;
@@ -804,6 +806,11 @@ export class KevaClient {
   async removeQuota(prefix: Bytes, options: CallOptions = {}): Promise<void> {
     const target = withParameters(QUOTAS, bytesParameter("prefix", prefix));
     await this.#send({ method: "DELETE", target, asOf: new AsOfRevisionHeader() }, options);
+  }
+
+  /** What the caller itself may do. It needs no permission. */
+  permissions(options: CallOptions = {}): Promise<OwnPermissions> {
+    return this.#json({ method: "GET", target: "/v1/policy/own" }, options);
   }
 
   /**

@@ -55,8 +55,9 @@ export function decodeWatchEvent(
       return readable({ kind, key: bytesIn(fields, "key"), ...common });
     case "synced":
     case "progress":
-    case "reset":
       return { kind, ...common };
+    case "reset":
+      return { kind, ...common, ...fields["partial"] === true && { partial: true } };
     case "closed":
       // Every new connection would end at the same value.
       if (fields["isValueLost"] !== true) return null;

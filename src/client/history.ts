@@ -29,7 +29,9 @@ export async function* history(
   let rest = { ...readParameters(options), ...momentParameter("since", options.since) };
   for (let left = options.limit ?? Infinity; left > 0;) {
     const limit = String(Math.min(left, PAGE_ITEMS_MAX));
-    const { changes, since, next } = await send("GET", withParameters(ROUTE, { ...rest, limit }));
+    const page = await send("GET", withParameters(ROUTE, { ...rest, limit }));
+    const { changes, since, next, partial } = page;
+    if (partial === true) options.onPartial?.();
     yield* (changes as Fields[]).map(changeOf);
     if (next === undefined) return Number(since);
     left -= (changes as Fields[]).length;
@@ -55,6 +57,7 @@ export async function* diff(
       ...rest,
     });
     const page = await send("GET", target);
+    if (page["partial"] === true) options.onPartial?.();
     yield* (page["differences"] as Fields[]).map(differenceOf);
     if (page["next64"] === undefined) return;
     rest = nextPage(page);

@@ -52,7 +52,8 @@ export async function* list(
 }
 
 async function readPage(requestPage: ListPageFetcher, request: PageRequest): Promise<Page> {
-  const { items, next64, revision } = await pageOf(requestPage, parametersOf(request));
+  const { items, next64, revision, partial } = await pageOf(requestPage, parametersOf(request));
+  if (partial === true) request.onPartial?.();
   return {
     entries: (items as readonly Record<string, unknown>[]).map(entryOf),
     next: next64 === undefined
@@ -110,8 +111,8 @@ export async function revisionAt(
   { at, consistency = "linearizable" }: RevisionOptions,
 ): Promise<number> {
   const read = queryParametersForRead({ consistency, revision: at ?? "now" });
-  // The range is empty, so that the node need not find the items of an earlier moment.
-  const range = at !== undefined && { start: "a", end: "a" };
+  // An empty range needs no permission, and the node need not find any item.
+  const range = { start: "a", end: "a" };
   return Number(
     (await pageOf(requestPage, { keys_only: "true", limit: "1", ...read, ...range }))["revision"],
   );

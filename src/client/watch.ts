@@ -12,9 +12,14 @@ import { KevaError, notKevaError } from "./error.ts";
 import { decodeWatchEvent, type EventDecoder, parseEventData, readEvents } from "./event_stream.ts";
 import { Interruption } from "./interruption.ts";
 import type { Stream, Transport } from "./transport.ts";
-import type { InterruptionOptions, MemberUpdate, ReadableWatchEvent } from "./types.ts";
+import type {
+  InterruptionOptions,
+  MemberUpdate,
+  PartialOptions,
+  ReadableWatchEvent,
+} from "./types.ts";
 
-export type WatchRequest = InterruptionOptions & {
+export type WatchRequest = InterruptionOptions & PartialOptions & {
   readonly target: string;
   readonly prefix: Uint8Array;
   /** Whether only the key `prefix` is wanted. */
@@ -31,7 +36,7 @@ export type WatchRequest = InterruptionOptions & {
   readonly isStale: boolean;
 };
 
-type StreamRequest = Pick<WatchRequest, "target" | "timeoutMs" | "signal"> & {
+type StreamRequest = Pick<WatchRequest, "target" | "timeoutMs" | "signal" | "onPartial"> & {
   /** Whether to leave a node that is not ready. */
   mayMove(): boolean;
 };
@@ -97,9 +102,11 @@ async function* follow(
       const headers = {
         ...position.connect(),
         ...request.transactions && { "keva-transactions": "true" },
+        ...request.isExact && { "keva-exact": "true" },
       };
       for await (const event of connection.events(headers, decodeWatchEvent)) {
         if (handle.isReset) break;
+        if (event.kind === "reset" && event.partial) connection.reportPartial();
         const isStart = isOpening && position.isStart(event, connection.startId);
         isOpening = false;
         interruption.end();
@@ -114,6 +121,7 @@ async function* follow(
     } catch (error) {
       position.startAt(connection.startId);
       if (request.signal?.aborted) return;
+      if (connection.isRejected) throw error;
       if (error instanceof KevaError && !handle.isReset) {
         if (isFirst) throw error;
         interruption.note(error);
@@ -218,6 +226,8 @@ class Position {
 class WatchConnection {
   /** The event id after which this connection's events begin, if the node sent one. */
   startId: string | undefined;
+  /** Whether `onPartial` has thrown, which ends the watch instead of only this connection. */
+  isRejected = false;
   readonly #transport: Transport;
   readonly #request: StreamRequest;
   readonly #ending = new AbortController();
@@ -246,6 +256,7 @@ class WatchConnection {
       throw notKevaError(`${response.url} did not answer with events`);
     }
     this.startId = response.headers.get("keva-revision") ?? undefined;
+    if (response.headers.has("keva-partial")) this.reportPartial();
     this.#stream = { endpoint, move: () => this.#request.mayMove() && this.#end() };
     this.#transport.streams.add(this.#stream);
     const beforeRead = (): void => this.#startTimeout();
@@ -253,6 +264,12 @@ class WatchConnection {
       clearTimeout(this.#silence); // the caller may take any time to process the event
       yield event;
     }
+  }
+
+  reportPartial(): void {
+    this.isRejected = true;
+    this.#request.onPartial?.();
+    this.isRejected = false;
   }
 
   end(): void {

@@ -28,16 +28,25 @@ export function intersection(range: KeyRange, ranges: readonly KeyRange[]): KeyR
   const parts: KeyRange[] = [];
   for (let at = countBefore(range.start, ranges, false); at < ranges.length; at++) {
     const part = intersectTwoRanges(ranges[at] as KeyRange, range);
-    if (part.end !== null && compareBytes(part.start, part.end) >= 0) break;
+    if (isEmptyRange(part)) break;
     parts.push(part);
   }
   return parts;
 }
 
-/** Whether `range` has a key that is in one of `ranges`. */
-export function overlaps({ start, end }: KeyRange, ranges: readonly KeyRange[]): boolean {
-  const next = firstRangeAtOrAfter(start, ranges, false);
-  return next !== undefined && (end === null || compareBytes(next.start, end) < 0);
+/** The parts of `range` that are not in `ranges`. */
+export function remainder(range: KeyRange, ranges: readonly KeyRange[]): KeyRange[] {
+  const parts: KeyRange[] = [];
+  let rest = range;
+  for (const taken of intersection(range, ranges)) {
+    parts.push(rangeBeyond(rest, taken, true));
+    rest = rangeBeyond(rest, taken, false);
+  }
+  return [...parts, rest].filter((part) => !isEmptyRange(part));
+}
+
+export function isEmptyRange({ start, end }: KeyRange): boolean {
+  return end !== null && compareBytes(start, end) >= 0;
 }
 
 /** The first range that contains `key` or follows it. With `reverse`, the ranges are descending. */

@@ -56,7 +56,8 @@ import { KeyWatch } from "./watch/key_watch.ts";
 import { LeaseService } from "./kv/leases.ts";
 import { LockService } from "./locks/lock_service.ts";
 import { linearize } from "./linearize.ts";
-import { overlaps } from "./key_ranges.ts";
+import { prefixRange } from "./key_ranges.ts";
+import { visiblePart } from "./visibility.ts";
 import {
   findPage,
   type FolderListRequest,
@@ -407,15 +408,17 @@ export class Service {
     await (options.revision === undefined && request.delimiter === undefined
       ? this.#awaitTurnIfLong(caller, [request])
       : this.turnsOf(caller).beginLongRead());
-    const readable = this.#access.readable(caller, "read");
-    if (!readable.ok) return readable;
+    const range = prefixRange(request.prefix, request.start, request.end);
+    const visible = visiblePart(this.#access, caller, { range });
+    if (!visible.ok) return visible;
+    const { ranges, isPartial } = visible.value;
     const [{ state }, turns] = [this.#replica, this.#commands.turnsOf(caller, options)];
     const revision = past.value ?? state.applied;
     const reader = new RangeReader(state, revision, turns);
-    const page = await readPage(reader, request, { visible: readable.value.ranges() });
+    const page = await readPage(reader, request, { visible: ranges });
     if (page === null) return err(await moments.explain(reader.failure));
     if (page.next !== null) reader.hold();
-    return ok({ ...page, revision, consistency: options.consistency });
+    return ok({ ...page, revision, consistency: options.consistency, isPartial });
   }
 
   /**
@@ -433,9 +436,10 @@ export class Service {
     const readable = this.#access.readable(caller, "read");
     if (!readable.ok) return readable;
     const visible = readable.value.ranges();
-    const hidden = requests.map(rangeOfPage).find((range) => !overlaps(range, visible));
-    const refused = hidden && this.#access.checkRange(caller, "read", hidden);
-    if (refused) return err(refused);
+    for (const request of requests) {
+      const part = visiblePart(this.#access, caller, { range: rangeOfPage(request) });
+      if (!part.ok) return part;
+    }
     const { state } = this.#replica;
     const reader = new RangeReader(state, state.applied, this.turnsOf(caller));
     const pages = await Promise.all(

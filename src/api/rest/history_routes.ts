@@ -36,6 +36,8 @@ import {
 import { jobHeader } from "../http/job.ts";
 
 const count = z.int().min(0);
+const partial = z.literal(true).optional()
+  .describe("The caller may read only a part of the keys; the others are left out.");
 const keyFields = { key: z.string().optional(), keyBase64: z.base64().optional() };
 const versionSchema = () =>
   z.strictObject({
@@ -98,6 +100,7 @@ const changesRoute = defineRoute({
       z.strictObject({
         since: count,
         next: z.string().optional(),
+        partial,
         changes: z.array(
           versionSchema().partial().extend({
             ...keyFields,
@@ -129,7 +132,7 @@ const changesRoute = defineRoute({
       ...change,
       ...item && versionFields(item, values),
     }));
-    const head = { since: answer.value.since, next };
+    const head = { since: answer.value.since, next, partial: answer.value.isPartial || undefined };
     const body = await encodeJsonWithLongArray(service.turnsOf(caller), head, ["changes", changes]);
     return ok({ status: 200, headers: JSON_HEADERS, body });
   },
@@ -160,6 +163,7 @@ const differencesRoute = defineRoute({
         since: count,
         until: count,
         next64: z.string().optional(),
+        partial,
         differences: z.array(z.strictObject({
           ...keyFields,
           kept: z.enum(KEPT_REASONS).optional(),
@@ -179,7 +183,7 @@ const differencesRoute = defineRoute({
     const request = { keys: keys.value, since, until, job, after, limit, values };
     const answer = await service.history.differences(caller, request, { ...options, consistency });
     if (!answer.ok) return answer;
-    const { differences, next, ...revisions } = answer.value;
+    const { differences, next, isPartial, ...revisions } = answer.value;
     const objects = differences.map(({ key, kept, afterwards, againAt, before, after }) => ({
       key,
       kept,
@@ -188,7 +192,8 @@ const differencesRoute = defineRoute({
       ...before && { before: new Map(Object.entries(versionFields(before, values))) },
       ...after && { after: new Map(Object.entries(versionFields(after, values))) },
     }));
-    const [turns, head] = [service.turnsOf(caller), { ...revisions, ...nextField(next) }];
+    const head = { ...revisions, ...nextField(next), partial: isPartial || undefined };
+    const turns = service.turnsOf(caller);
     const body = await encodeJsonWithLongArray(turns, head, ["differences", objects]);
     return ok({ status: 200, headers: JSON_HEADERS, body });
   },

@@ -16,3 +16,6 @@ export function itemFields(item: Item): Record<string, unknown> {
 export function versionFields(item: Item): { createdRevision: number; version: number } {
   return { createdRevision: item.created ?? item.revision, version: item.version ?? 1 };
 }
+
+/** Marks an answer that leaves out the keys which the caller may not see. */
+export const PARTIAL_HEADER = { "Keva-Partial": "true" };

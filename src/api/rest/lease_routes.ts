@@ -126,7 +126,9 @@ export const leaseRoutes: readonly Route[] = [
     path: ONE,
     id: "describeLease",
     summary: "A lease, and the keys of its items",
-    description: "A lease with its remaining time. Keys that the caller may not read are left out.",
+    description:
+      "A lease with its remaining time. Keys that the caller may not read are left out, " +
+      "and `partial` says so; if it may read none of them, asking for them is refused.",
     permission: "read",
     key,
     query: { keys: flag("The keys of its items too."), timeout },
@@ -137,6 +139,7 @@ export const leaseRoutes: readonly Route[] = [
           revision: count,
           ...ownedLease,
           remainingMs: count,
+          partial: z.literal(true).optional(),
           items: z.array(
             z.strictObject({ key: z.string().optional(), keyBase64: z.base64().optional() }),
           ).optional(),
@@ -154,6 +157,7 @@ export const leaseRoutes: readonly Route[] = [
         ...fieldsOf(lease),
         owner: service.leases.visibleOwner(caller)(lease),
         remainingMs: Math.floor(lease.remainingMs),
+        partial: lease.isPartial || undefined,
       };
       if (!withKeys) return ok(jsonResponse(fields));
       const items = lease.keys.map((key) => ({ key }));

@@ -17,7 +17,7 @@ import { defineRoute } from "../http/define_route.ts";
 import { JsonWriter } from "../http/json_bytes.ts";
 import { NO_PROXY_BUFFERING, type Response } from "../http/response.ts";
 import { json, READ_ERRORS, type Route, success } from "../http/route.ts";
-import { itemFields, versionFields, versionsParameter } from "./item_fields.ts";
+import { itemFields, PARTIAL_HEADER, versionFields, versionsParameter } from "./item_fields.ts";
 import {
   base64url,
   bytes,
@@ -37,6 +37,7 @@ const page = () =>
   z.strictObject({
     revision: count,
     consistency: z.enum(["linearizable", "stale"]),
+    partial: z.literal(true).optional(),
     items: z.array(z.strictObject({
       key: z.string().optional(),
       keyBase64: z.base64().optional(),
@@ -61,7 +62,8 @@ export const listRoute: Route = defineRoute({
   summary: "The items under a prefix, in pages",
   description: "The items in a range of keys, a page at a time, each page as of one revision. " +
     "For one state on all pages, send the revision of the first with the others. As " +
-    "application/x-ndjson, where Accept prefers it, each line is an item.",
+    "application/x-ndjson, where Accept prefers it, each line is an item. `partial` and the " +
+    "header Keva-Partial say that the caller may read only a part of the range.",
   permission: "read",
   query: {
     ...prefixParameters,
@@ -136,16 +138,18 @@ async function pageResponse(
   answer: ListAnswer<ListEntry>,
   { detail, lines, writer }: Page,
 ): Promise<Response> {
-  const { revision, consistency } = answer;
+  const { revision, consistency, isPartial } = answer;
   const next = answer.next?.toBase64({ alphabet: "base64url", omitPadding: true });
   const headers = {
     "Content-Type": lines ? NDJSON : JSON_TYPE,
     "Keva-Revision": String(revision),
     "Keva-Consistency": consistency,
     ...NO_PROXY_BUFFERING,
+    ...isPartial && PARTIAL_HEADER,
     ...next !== undefined && { "Keva-Next": next },
   };
-  if (!lines) writer.raw(`${JSON.stringify({ revision, consistency }).slice(0, -1)},"items":[`);
+  const head = { revision, consistency, ...isPartial && { partial: true } };
+  if (!lines) writer.raw(`${JSON.stringify(head).slice(0, -1)},"items":[`);
   for (const [position, listed] of answer.items.entries()) {
     if (!lines && position > 0) writer.raw(",");
     await writer.object(fieldsOf(listed, detail));

@@ -26,7 +26,7 @@ import { JsonWriter } from "../http/json_bytes.ts";
 import type { Request } from "../http/request.ts";
 import { EVENT_STREAM_HEADERS, type ResponseStream } from "../http/response.ts";
 import { READ_ERRORS, type Route, success, textParameter } from "../http/route.ts";
-import { itemFields } from "./item_fields.ts";
+import { itemFields, PARTIAL_HEADER } from "./item_fields.ts";
 import {
   consistency,
   flag,
@@ -44,7 +44,8 @@ export const watchRoute: Route = defineRoute({
   id: "watch",
   summary: "Changes under a prefix, as they happen",
   description: "Changes under a prefix as Server-Sent Events, in order and each once, until the " +
-    "connection ends.",
+    "connection ends. If the caller may see only a part of the keys, the answer has the header " +
+    "Keva-Partial, and a reset has `partial`.",
   permission: "watch",
   query: {
     ...prefixParameters,
@@ -67,6 +68,7 @@ export const watchRoute: Route = defineRoute({
       "With true, a progress event follows the last change of each transaction.",
       "true",
     ),
+    "Keva-Exact": textParameter("With true, only the key that equals prefix is watched.", "true"),
   },
   responses: success("Events, without an end.", { "text/event-stream": null }),
   errors: [...READ_ERRORS, ...REVISION_ERRORS, "keyTooLong"],
@@ -78,7 +80,16 @@ export const watchRoute: Route = defineRoute({
     if (!start.ok) return start;
     const resumes = lastEventId !== null;
     const marksRevisions = request.header("keva-transactions") === "true";
-    const watch = { prefix, initial, ...start.value, resumes, consistency, marksRevisions };
+    const isExact = request.header("keva-exact") === "true";
+    const watch = {
+      prefix,
+      isExact,
+      initial,
+      ...start.value,
+      resumes,
+      consistency,
+      marksRevisions,
+    };
     // A client that loses its connection during the initial items must get them again. Without an
     // event id it would resume at `from` and skip them, so they are preceded by the id 0.
     const idBeforeItems = from === undefined ? "" : "0";
@@ -89,7 +100,8 @@ export const watchRoute: Route = defineRoute({
     const headers = initial || from !== undefined || resumes || refused !== null
       ? EVENT_STREAM_HEADERS
       : { ...EVENT_STREAM_HEADERS, "Keva-Revision": String(stream.revision) };
-    return ok({ status: 200, headers, body: null, stream });
+    const partial = stream.isPartial && PARTIAL_HEADER;
+    return ok({ status: 200, headers: { ...headers, ...partial }, body: null, stream });
   },
 });
 
@@ -136,6 +148,10 @@ class EventStream implements ResponseStream {
   /** The revision that the watch has reached, or 0 if it has not started. */
   get revision(): number {
     return this.#watch?.revision ?? 0;
+  }
+
+  get isPartial(): boolean {
+    return this.#watch?.isPartial === true;
   }
 
   /** Starts the watch. Returns an error if it cannot start, or null. */
@@ -228,6 +244,8 @@ function dataOf(event: WatchEvent): Record<string, unknown> {
       const { code, detail, isValueLost } = event.error;
       return { code, detail, ...isValueLost && { isValueLost } };
     }
+    case "reset":
+      return { revision: event.revision, ...event.isPartial && { partial: true } };
     default:
       return { revision: event.revision };
   }

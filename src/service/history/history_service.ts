@@ -34,13 +34,14 @@ import {
   type ServiceError,
   UNREADABLE_HISTORY,
 } from "../errors.ts";
-import { intersection, rangeBeyond } from "../key_ranges.ts";
+import { intersection, rangeBeyond, remainder } from "../key_ranges.ts";
 import { keyOnly } from "../kv/item_stream.ts";
 import type { LeaseService } from "../kv/leases.ts";
 import { RangeReader } from "../kv/range_reader.ts";
 import { linearize } from "../linearize.ts";
 import type { CommandOptions, ReadOptions } from "../types.ts";
 import { checkKeys } from "../validation.ts";
+import { visiblePart } from "../visibility.ts";
 import { type Comparison, type Difference, differencesIn } from "./differences.ts";
 import { Moments, type MomentsOptions } from "./moments.ts";
 import { checkRevertAllowed, executeRevert, planRevert, type RevertAnswer } from "./revert.ts";
@@ -74,6 +75,8 @@ export type ChangesAnswer = {
   readonly since: Revision;
   readonly changes: readonly PastChange[];
   readonly next: Cursor | null;
+  /** Whether the caller may read only a part of the keys. */
+  readonly isPartial: boolean;
 };
 
 type Span = {
@@ -90,6 +93,8 @@ export type DifferencesAnswer = {
   readonly until: Revision;
   readonly differences: readonly Difference<Version>[];
   readonly next: Uint8Array | null;
+  /** Whether the caller may read only a part of the keys. */
+  readonly isPartial: boolean;
 };
 
 export type RevertRequest = Span & {
@@ -104,6 +109,13 @@ export type RevertRequest = Span & {
 /** A page ends after so many changed keys, also if most of them have changed back. */
 const EXAMINED_KEYS_MAX = 10_000;
 const RULES_CHANGED = refusal("overloaded", "The permissions have changed during the request.");
+const JOB_HIDDEN: ServiceError = {
+  ...refusal(
+    "forbidden",
+    "The job has changed keys that the policy does not let this caller read.",
+  ),
+  permission: "read",
+};
 
 export class HistoryService {
   readonly moments: Moments;
@@ -131,6 +143,7 @@ export class HistoryService {
     const readable = access.readable(caller, "read");
     if (!since.ok) return since;
     if (!readable.ok) return readable;
+    const isPartial = this.#isPartial(caller, keys);
     const [{ state }, turns] = [replica, commands.turnsOf(caller)];
     const found: StoredChange[] = [];
     let bytes = 0;
@@ -162,7 +175,7 @@ export class HistoryService {
       const mark = job === NO_JOB ? {} : { job: jobText(job) };
       return { key, revision, timeMs, author: name, ...mark, cause, item: version };
     });
-    return ok({ since: reached.value, changes, next });
+    return ok({ since: reached.value, changes, next, isPartial });
   }
 
   /** A page of the keys whose items differ. Keys that the caller may not read are left out. */
@@ -180,13 +193,14 @@ export class HistoryService {
       async (range, comparison) => {
         const readable = this.#options.access.readable(caller, "read");
         if (!readable.ok) return readable;
+        const isPartial = request.job === undefined && this.#isPartial(caller, request.keys);
         const page = await pageOf(
           intersection(range, readable.value.ranges()),
           comparison,
           request,
         );
         const { earlier, later } = comparison;
-        return page && ok({ since: earlier.revision, until: later.revision, ...page });
+        return page && ok({ since: earlier.revision, until: later.revision, ...page, isPartial });
       },
     );
     const denied = this.#recheck(permission, answer.ok ? answer.value.differences : []);
@@ -267,9 +281,13 @@ export class HistoryService {
     const { access } = this.#options;
     return new PermissionCheck(access, caller, () => {
       if (keys instanceof Uint8Array) return access.check(caller, "read", keys);
-      const readable = access.readable(caller, "read");
-      return readable.ok ? null : readable.error;
+      const visible = visiblePart(access, caller, { range: keys });
+      return visible.ok ? null : visible.error;
     });
+  }
+
+  #isPartial(caller: Caller, keys: KeyOrRange): boolean {
+    return this.#options.access.checkRange(caller, "read", rangeOfKeys(keys)) !== null;
   }
 
   /** A rule may have changed while the page was read. */
@@ -329,12 +347,34 @@ export class HistoryService {
     const { clock } = this.#options;
     const halfTimeAt = (clock.now() + commands.deadline(options)) / 2;
     const shouldEnd = () => clock.now() >= halfTimeAt;
-    const answer = await use(range, { shouldEnd, earlier, later, present, state, nowMs, job });
+    const comparison = { shouldEnd, earlier, later, present, state, nowMs, job };
+    const hidesJob = job !== undefined && after === undefined &&
+      await this.#hidesJob(caller, range, comparison);
+    if (hidesJob) return err(JOB_HIDDEN);
+    const answer = hidesJob === null ? null : await use(range, comparison);
     if (answer === null) {
       const { failure } = [earlier, present].find(({ hasFailed }) => hasFailed) ?? later;
       return err(await this.moments.explain(failure));
     }
     return answer;
+  }
+
+  /**
+   * Whether the job has changed a key that the caller may not read, or null if a reader has failed.
+   * The keys of a job may lie under several prefixes, so the range itself need not be readable.
+   */
+  async #hidesJob(
+    caller: Caller,
+    range: KeyRange,
+    comparison: Comparison,
+  ): Promise<boolean | null> {
+    const readable = this.#options.access.readable(caller, "read");
+    const hidden = readable.ok ? remainder(range, readable.value.ranges()) : [];
+    for await (const one of differencesIn(hidden, comparison)) {
+      if (one === null) return null;
+      if (one.before !== null || one.after !== null) return true;
+    }
+    return false;
   }
 }
 

@@ -3,8 +3,8 @@
  * does not go through the log. Only such a transaction may read earlier revisions, because nodes
  * keep different amounts of history.
  *
- * The caller needs the permissions for both branches. A step that reveals something about an item,
- * even its existence, needs the permission to read that item.
+ * The caller needs the permissions for both branches. A step that reveals something about an item
+ * needs the permission to read that item, except that a delete counts what it has deleted.
  */
 
 import {
@@ -40,7 +40,7 @@ import {
 } from "../errors.ts";
 import type { LeaseService } from "./leases.ts";
 import { linearize } from "../linearize.ts";
-import { intersection } from "../key_ranges.ts";
+import { visiblePart } from "../visibility.ts";
 import {
   evaluateActionCheck,
   executeRangeQuery,
@@ -198,15 +198,14 @@ export class ActionService {
       case "range": {
         const refused = check("read", step.keys);
         if (refused === null || writes) return refused;
-        const visible = this.#visible(caller, step.keys);
-        return visible.ok && visible.value.length > 0 ? null : refused;
+        return this.#visible(caller, step.keys).ok ? null : refused;
       }
     }
   }
 
   #visible(caller: Caller, keys: KeyOrRange): Result<KeyRange[], ServiceError> {
-    const readable = this.#options.access.readable(caller, "read");
-    return readable.ok ? ok(intersection(rangeOfKeys(keys), readable.value.ranges())) : readable;
+    const part = visiblePart(this.#options.access, caller, { range: rangeOfKeys(keys) });
+    return part.ok ? ok(part.value.ranges) : part;
   }
 
   // --- Writes ------------------------------------------------------------------------------------
@@ -225,25 +224,7 @@ export class ActionService {
       : null;
     const denied = failed ?? permission.recheck();
     if (denied !== null) return err({ ...denied, effect: "unknown" });
-    return ok({ revision, result: this.#withoutHiddenCounts(caller, step, result) });
-  }
-
-  /** Hides the number of deleted items from a caller that may not read their keys. */
-  #withoutHiddenCounts(
-    caller: Caller,
-    step: ActionStep,
-    result: ActionStepResult,
-  ): ActionStepResult {
-    if (step.kind === "if" && result.kind === "branch") {
-      const taken = result.succeeded ? step.steps : step.elseSteps;
-      const results = result.results.map((one, at) =>
-        this.#withoutHiddenCounts(caller, taken[at] as ActionStep, one)
-      );
-      return { ...result, results };
-    }
-    if (step.kind !== "delete") return result;
-    const refused = this.#options.access.checkRange(caller, "read", rangeOfKeys(step.keys));
-    return refused === null ? result : { kind: "items", items: [], count: 0, more: false };
+    return ok({ revision, result });
   }
 
   // --- Reads -------------------------------------------------------------------------------------

@@ -48,6 +48,8 @@ export type LeaseView = Lease & {
   readonly remainingMs: number;
   /** The keys of the lease that the caller may read. Empty unless they were asked for. */
   readonly keys: readonly Uint8Array[];
+  /** Whether `keys` leaves some out. If it would leave out all, the request is refused. */
+  readonly isPartial: boolean;
 };
 
 type AsOf<T> = T & { readonly revision: Revision };
@@ -62,7 +64,10 @@ const HIDDEN_ITEMS: ServiceError = {
   ...refusal("forbidden", "The lease has items that the policy does not let this caller write."),
   permission: "write",
 };
-
+const UNREADABLE_ITEMS: ServiceError = {
+  ...refusal("forbidden", "The policy does not let this caller read the items of the lease."),
+  permission: "read",
+};
 const OF_ANOTHER: ServiceError = {
   ...refusal("forbidden", "The lease belongs to another caller, who must attach its first item."),
   permission: "write",
@@ -189,7 +194,9 @@ export class LeaseService {
     if (lease === undefined) return ok({ revision: state.applied, lease: null });
     const remainingMs = Math.min(lease.ttlMs, Math.max(0, lease.expiresMs - clusterTimeMs));
     const keys = withKeys ? state.leases.keys(id).filter(readable.value).toArray() : [];
-    return ok({ revision: state.applied, lease: { ...lease, remainingMs, keys } });
+    const isPartial = withKeys && keys.length < state.leases.itemCount(id);
+    if (isPartial && keys.length === 0) return err(deny(this.#options.replica, UNREADABLE_ITEMS));
+    return ok({ revision: state.applied, lease: { ...lease, remainingMs, keys, isPartial } });
   }
 
   /** All leases, in the order in which they expire. */

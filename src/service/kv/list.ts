@@ -46,6 +46,8 @@ export type ListAnswer<Entry = KeyValue> = Page<Entry> & {
   /** The items are as of this revision. */
   readonly revision: Revision;
   readonly consistency: Consistency;
+  /** Whether the caller may read only a part of the range. */
+  readonly isPartial: boolean;
 };
 
 type PageOptions = {

@@ -9,6 +9,7 @@ import type { Change, KeyRange } from "../../kv/mod.ts";
 import type { Access, Caller, VisibleKeys } from "../access.ts";
 import type { ServiceError } from "../errors.ts";
 import { intersection } from "../key_ranges.ts";
+import { type VisiblePart, visiblePart } from "../visibility.ts";
 
 type Grants = { readonly watch: VisibleKeys; readonly read: VisibleKeys };
 
@@ -24,7 +25,7 @@ export class WatchPermissions {
   #version: number;
   #grants: Grants;
 
-  /** Fails if the caller may not watch anything, or if the policy is still loading. */
+  /** Fails if the credentials have ended, or if the policy is still loading. */
   static of(access: Access, caller: Caller): Result<WatchPermissions, ServiceError> {
     const grants = grantsOf(access, caller);
     return grants.ok ? ok(new WatchPermissions(access, caller, grants.value)) : grants;
@@ -70,10 +71,8 @@ export class WatchPermissions {
   }
 
   /** Refuses a range in which the caller may see no key. */
-  checkRange(range: KeyRange): ServiceError | null {
-    if (this.#includesAll || partsOf(range, this.#grants).length > 0) return null;
-    return this.#access.checkRange(this.#caller, "watch", range) ??
-      this.#access.checkRange(this.#caller, "read", range);
+  partOf(range: KeyRange): Result<VisiblePart, ServiceError> {
+    return visiblePart(this.#access, this.#caller, { range, action: "watch" });
   }
 
   get #includesAll(): boolean {

@@ -210,9 +210,10 @@ export class WatchStream<W extends RangeWatchRequest> {
   add(request: W): Result<Revision, ServiceError> {
     const { commands, waker, pool, account, quietWatches } = this.#options;
     const range = rangeOfKeys(request.keys);
-    const refused = checkKeys(request.keys) ?? this.#followRules() ?? this.#checkCount(request) ??
-      this.#permissions.checkRange(range);
+    const refused = checkKeys(request.keys) ?? this.#followRules() ?? this.#checkCount(request);
     if (refused !== null) return err(refused);
+    const visible = this.#permissions.partOf(range);
+    if (!visible.ok) return visible;
     const { known } = commands;
     const after = request.from === 0 ? known : request.from - 1;
     // Whether the history has the revision is decided at the first read, as it may be fetched by then.

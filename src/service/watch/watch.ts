@@ -16,7 +16,16 @@ import {
   ok,
   type Result,
 } from "../../base/mod.ts";
-import type { Change, ChangeBatch, Cursor, Item, KeyValue, Revision } from "../../kv/mod.ts";
+import {
+  type Change,
+  type ChangeBatch,
+  type Cursor,
+  type Item,
+  type KeyRange,
+  type KeyValue,
+  rangeOfKeys,
+  type Revision,
+} from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import type { Access, Caller } from "../access.ts";
 import { REFUSALS, type ServiceError, UNREADABLE_HISTORY } from "../errors.ts";
@@ -37,7 +46,7 @@ export type WatchEvent =
   /** There are no further changes up to `revision`. */
   | { kind: "progress"; revision: Revision }
   /** Changes up to `revision` are missing, so the items must be read again. */
-  | { kind: "reset"; revision: Revision }
+  | { kind: "reset"; revision: Revision; isPartial?: boolean }
   /** The watch has ended, because the caller may no longer use it or has to begin a new one. */
   | { kind: "closed"; error: ServiceError };
 
@@ -46,6 +55,8 @@ export type WatchRequest = {
   readonly since?: Exclude<Moment, number> | undefined;
   /** Only keys with this prefix are watched. The empty prefix matches all keys. */
   readonly prefix: Uint8Array;
+  /** Whether only the key `prefix` is watched. */
+  readonly isExact?: boolean;
   /** The watch begins after this cursor. By default it begins now. */
   readonly after?: Cursor | undefined;
   /**
@@ -75,6 +86,9 @@ export type WatchOptions = {
 type InitialItems = AsyncGenerator<readonly KeyValue[], ServiceError | null>;
 
 export class Watch {
+  /** Whether the caller may see only a part of the keys. */
+  isPartial = false;
+  readonly #range: KeyRange;
   readonly #options: WatchOptions;
   readonly #permissions: WatchPermissions;
   readonly #cursor: WatchCursor;
@@ -90,16 +104,22 @@ export class Watch {
   #unmarked: Revision | undefined;
   #ended = false;
 
-  /** Starts a watch. Fails if the caller may watch nothing, or the policy is still loading. */
+  /** Starts a watch. Fails if the caller may see none of its keys, or the policy is still loading. */
   static begin(options: WatchOptions): Result<Watch, ServiceError> {
     const permissions = WatchPermissions.of(options.access, options.caller);
-    return permissions.ok ? ok(new Watch(options, permissions.value)) : permissions;
+    if (!permissions.ok) return permissions;
+    const visible = permissions.value.partOf(rangeOf(options.request));
+    if (!visible.ok) return visible;
+    const watch = new Watch(options, permissions.value);
+    watch.isPartial = visible.value.isPartial;
+    return ok(watch);
   }
 
   private constructor(options: WatchOptions, permissions: WatchPermissions) {
     const { replica, request, waker } = options;
     this.#options = options;
     this.#permissions = permissions;
+    this.#range = rangeOf(request);
     this.#waiter = new Waiter(options);
     const { now } = replica.state;
     const { after = now } = request;
@@ -170,8 +190,12 @@ export class Watch {
     if (this.#ended) return [];
     const difference = this.#permissions.update();
     if (!difference.ok) return this.#close(difference.error);
-    // If the rules have changed which keys the caller may see, it must read the items again.
-    return difference.value === null ? null : [this.#reset()];
+    if (!difference.value?.(this.#range)) return null;
+    const visible = this.#permissions.partOf(this.#range);
+    if (!visible.ok) return this.#close(visible.error);
+    this.isPartial = visible.value.isPartial;
+    // The rules have changed which keys the caller may see, so it must read the items again.
+    return [this.#reset()];
   }
 
   #close(error: ServiceError): WatchEvent[] {
@@ -188,7 +212,7 @@ export class Watch {
 
   /** Yields the items that the caller may see, and returns why some are missing, or null. */
   async *#readInitial(reader: RangeReader): InitialItems {
-    for await (const page of reader.pages([prefixRange(this.#options.request.prefix)])) {
+    for await (const page of reader.pages([this.#range])) {
       if (page === null) return reader.failure;
       const visible = page.filter(({ key }) => this.#permissions.includes(key));
       if (visible.length === 0) yield [];
@@ -218,8 +242,10 @@ export class Watch {
     // The state may have been replaced during the read. The next read then ends in a reset.
     this.#more = history.hasAnyAfter(batch.upTo) || !history.hasAllAfter(batch.upTo);
     this.#isLong = this.#more && (batch.isFull ?? this.#isLong);
-    const changes = this.#permissions.filter(batch.changes);
-    return this.#options.request.marksRevisions ? this.#withMarks(changes) : changes.map(eventOf);
+    const { prefix, isExact, marksRevisions } = this.#options.request;
+    const visible = this.#permissions.filter(batch.changes);
+    const changes = isExact ? visible.filter(({ key }) => key.length === prefix.length) : visible;
+    return marksRevisions ? this.#withMarks(changes) : changes.map(eventOf);
   }
 
   #withMarks(changes: readonly Change[]): WatchEvent[] {
@@ -243,7 +269,8 @@ export class Watch {
     this.#unmarked = undefined;
     if (request.initial) this.#beginInitial();
     else this.#ended = true;
-    return { kind: "reset", revision: this.#cursor.revision };
+    const { isPartial } = this;
+    return { kind: "reset", revision: this.#cursor.revision, ...isPartial && { isPartial } };
   }
 
   #returned(events: readonly WatchEvent[]): readonly WatchEvent[] {
@@ -263,6 +290,10 @@ export class Watch {
     await this.#waiter.wait(waitMs);
     this.#cursor.stopListening();
   }
+}
+
+function rangeOf({ prefix, isExact }: WatchRequest): KeyRange {
+  return isExact ? rangeOfKeys(prefix) : prefixRange(prefix);
 }
 
 function eventOf({ key, revision, position, item }: Change): WatchEvent {

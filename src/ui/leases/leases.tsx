@@ -119,7 +119,10 @@ function LeaseRow({ lease }: { readonly lease: LeaseView }): VNode {
           </a>
         ))}
         {keys.length > KEYS_SHOWN && `and ${countText(keys.length - KEYS_SHOWN)} more`}
-        {keys.length === 0 && <span class="quiet">none that you may read</span>}
+        {lease.partial && (
+          <span class="quiet">{keys.length > 0 && "and "}keys that you may not read</span>
+        )}
+        {keys.length === 0 && !lease.partial && <span class="quiet">none</span>}
       </td>
     </tr>
   );

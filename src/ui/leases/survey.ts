@@ -5,7 +5,7 @@
  */
 
 import { latin1Text, parseLeaseIdHex } from "../../base/mod.ts";
-import type { LeaseView, Listed } from "../../client/mod.ts";
+import { KevaError, type LeaseView, type Listed } from "../../client/mod.ts";
 import { type KeyReadContext, listAll } from "../common/reader.ts";
 
 export const PAGE_LEASES = 20;
@@ -48,7 +48,11 @@ export async function readLeasePage(
   const leases: LeaseView[] = [];
   const prefixes = new Map<string, Uint8Array>();
   for (const id of ids.slice(page * PAGE_LEASES, (page + 1) * PAGE_LEASES)) {
-    const lease = await client.lease(id, { keys: true, signal });
+    const lease = await client.lease(id, { keys: true, signal }).catch(async (error) => {
+      if (!(error instanceof KevaError && error.code === "forbidden")) throw error;
+      const withoutKeys = await client.lease(id, { signal });
+      return withoutKeys && { ...withoutKeys, partial: true } as const;
+    });
     if (lease !== null) leases.push(lease);
     for (const key of lease?.keys ?? []) {
       const prefix = lockPrefix(key, id);

@@ -125,7 +125,7 @@ accessTest(
     for (const one of requests) assert.equal(await ann.statusOf("KV/Txn", one), DENIED);
     assert.equal(await ann.statusOf("KV/Compact", { revision: applied }), DENIED);
     assert.equal(replica.state.applied, applied);
-    assert.equal((await ann.call("KV/DeleteRange", { key: INBOX })).deleted, 0);
+    assert.equal((await ann.call("KV/DeleteRange", { key: INBOX })).deleted, 1);
     assert.equal(replica.state.find(INBOX), undefined);
     assert.equal((await ann.call("KV/DeleteRange", { key: OWN })).deleted, 1);
   },
@@ -134,7 +134,7 @@ accessTest(
 accessTest("a lease gives no way to hidden items", async ({ ann, root, nobody }, harness) => {
   const { ID } = await ann.call("Lease/LeaseGrant", { TTL: 60 });
   await root.call("KV/Put", { key: SECRET, lease: ID });
-  assert.deepEqual((await ann.call("Lease/LeaseTimeToLive", { ID, keys: true })).keys, []);
+  assert.equal(await ann.statusOf("Lease/LeaseTimeToLive", { ID, keys: true }), DENIED);
   assert.equal(await ann.statusOf("Lease/LeaseRevoke", { ID }), DENIED);
   assert.equal(await ann.statusOf("Lease/LeaseKeepAlive", { ID }), DENIED);
   assert.equal(await ann.statusOf("KV/Put", { key: OWN, lease: ID }), DENIED);

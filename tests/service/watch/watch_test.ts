@@ -14,6 +14,8 @@ import {
   type WatchEvent,
   type WatchRequest,
 } from "../../../src/service/mod.ts";
+import { EVERY_KEY } from "../../../src/service/access.ts";
+import { prefixRange } from "../../../src/service/key_ranges.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { FakeReplica } from "../../support/fake_replica.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
@@ -188,7 +190,7 @@ class FakeAccess implements Access {
 
   identify = () => ok(nobody);
   check = () => assert.fail("what is seen is filtered");
-  checkRange = this.check;
+  checkRange = () => refusal("forbidden", "hidden");
   readable = (_caller: unknown, demand: "read" | "watch") =>
     demand === "read" ? this.read ?? this.visible : this.visible;
 
@@ -201,7 +203,7 @@ class FakeAccess implements Access {
 function seeing(first: string) {
   return {
     includes: (key: Uint8Array) => key[0] === first.charCodeAt(0),
-    ranges: () => assert.fail("a watch asks about each key"),
+    ranges: () => [prefixRange(utf8(first))],
     bounds: [{ head: first, last: 0 }],
   };
 }
@@ -217,7 +219,7 @@ Deno.test("Watch leaves out keys that the caller may not see", async () => {
   assert.deepEqual(await next(watch), ["4 +t2"]);
 });
 
-Deno.test("Watch leaves out keys that the caller may watch but not read", async () => {
+Deno.test("Watch is refused, or ends, if the caller may watch its keys but read none", async () => {
   const access = new FakeAccess("s");
   const world = new World(access);
   world.put("s1");
@@ -226,15 +228,21 @@ Deno.test("Watch leaves out keys that the caller may watch but not read", async 
   const told = next(watch);
   access.read = ok(seeing("t"));
   access.change("s");
-  assert.deepEqual(await told, ["reset 1"], "although he may watch what he did");
-  assert.deepEqual(await initial(watch), ["synced 1"]);
-  const resumed = await world.watch({ after: { revision: 0, position: Infinity } });
-  const changes = next(resumed);
-  world.put("s2");
-  world.put("t1");
-  world.replica.change({ kind: "delete", key: utf8("s1") });
-  await world.clock.advance(limits.watchProgressIntervalMs);
-  assert.deepEqual(await changes, ["progress 4"]);
+  assert.deepEqual(await told, ["closed forbidden"]);
+  const again = await world.service.watch(nobody, { prefix: utf8(""), initial: false });
+  assert.equal(!again.ok && again.error.code, "forbidden");
+});
+
+Deno.test("Watch goes on when the rules change only outside of its prefix", async () => {
+  const access = new FakeAccess("s");
+  const world = new World(access);
+  const watch = await world.watch({ prefix: utf8("s") });
+  assert.equal(watch.isPartial, false);
+  const told = next(watch);
+  access.visible = ok(EVERY_KEY);
+  access.changes.notify(++access.version);
+  world.put("s1");
+  assert.deepEqual(await told, ["1 +s1"]);
 });
 
 Deno.test("Watch starts again when the caller may see other keys", async () => {
