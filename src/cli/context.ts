@@ -56,6 +56,8 @@ export type Context = HostContext & {
   readonly temporaryDirectory: string;
   /** The directory for profiles. Undefined if there is no home directory. */
   readonly configDirectory: string | undefined;
+  /** The variables that were set to nothing. `env` lacks them. */
+  readonly emptyVariables?: readonly string[];
   /** Functions that are awaited before the command exits, as to finish a profile update. */
   readonly finishing?: (() => Promise<void>)[];
   /** Set by `keva shell`: its client, which follows the members, if it has these endpoints. */

@@ -195,7 +195,9 @@ for delete. Exit codes: 0 success, 1 failure, 2 wrong usage.`;
 /** Runs the command that the arguments name. Never throws. */
 export async function run(given: Context): Promise<number> {
   const finishing: (() => Promise<void>)[] = [];
-  const context = { ...given, env: cleanVariables(given.env), finishing };
+  const env = cleanVariables(given.env);
+  const { emptyVariables = Object.keys(given.env).filter((name) => !(name in env)) } = given;
+  const context = { ...given, env, emptyVariables, finishing };
   try {
     const args = withCommand(context.args);
     if (VERSION_WORDS.includes(args[0] ?? "")) {

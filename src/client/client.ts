@@ -3,6 +3,7 @@
 import { utf8 } from "../base/mod.ts";
 import { BackgroundChecks } from "./background_checks.ts";
 import { openBackup } from "./backup.ts";
+import { ClearTextRule } from "./clear_text.ts";
 import { type CredentialFiles, credentialsInFiles } from "./credential_files.ts";
 import { type CredentialSource, CredentialStore } from "./credentials.ts";
 import { pause } from "./deadline.ts";
@@ -177,9 +178,10 @@ export class KevaClient {
 
   constructor(options: KevaClientOptions) {
     const scheme = (options.caFile ?? options.certFile) === undefined ? "http" : "https";
-    const endpoints = [options.endpoints ?? []].flat().flatMap((text) =>
+    const written = [options.endpoints ?? []].flat().flatMap((text) =>
       String(text).replace(/,\s*$/, "").split(",")
-    ).map((text) => {
+    );
+    const endpoints = written.map((text) => {
       const endpoint = parseEndpoint(text, scheme);
       if (!endpoint.ok) throw badEndpoint(endpoint.error);
       return endpoint.value;
@@ -188,7 +190,9 @@ export class KevaClient {
     if (first === undefined) throw badEndpoint("no endpoint was given");
     const nodes = new EndpointSelector([first, ...others]);
     const credentials = credentialStoreFor(options);
-    this.#transport = new Transport(nodes, credentials);
+    const usesProxies = (options.fetch ?? options.credentials) === undefined;
+    const clearText = new ClearTextRule(written, endpoints, { usesProxies });
+    this.#transport = new Transport(nodes, credentials, clearText);
     const replacement = new TokenReplacement(credentials, {
       onNarrower: options.onNarrowerToken,
       onOtherKeys: (isAffected) => this.#transport.resetWatches(isAffected),
@@ -756,7 +760,7 @@ export class KevaClient {
   async logIn({ name, secret, nonce }: Login, options: CallOptions = {}): Promise<NewToken> {
     const sent = jsonRequest({ name, secret, nonce });
     const request = { method: "POST", target: "/v1/login", ...sent, isRepeatable: true } as const;
-    return await this.#json(request, options);
+    return await this.#json({ ...request, secret: "the invitation" }, options);
   }
 
   /** Revokes a token, or the invitation for one. */
@@ -772,10 +776,7 @@ export class KevaClient {
 
   /** Adds a rule in the form that {@link policy} returns, such as `p, ci, app/, write`. */
   async addPolicy(rule: string, options: PolicyAddOptions = {}): Promise<PolicyChange> {
-    const sent = jsonRequest(
-      { rule },
-      options.keepAdmin === true ? { "keva-keep-admin": "true" } : {},
-    );
+    const sent = jsonRequest({ rule }, keepAdmin(options));
     const request = {
       method: "POST",
       target: "/v1/policy",
@@ -785,9 +786,10 @@ export class KevaClient {
     return await this.#json(request, options);
   }
 
-  async removePolicy(rule: string, options: CallOptions = {}): Promise<PolicyChange> {
+  async removePolicy(rule: string, options: PolicyAddOptions = {}): Promise<PolicyChange> {
     const target = `/v1/policy?rule=${encodeURIComponent(rule)}`;
-    return await this.#json({ method: "DELETE", target, asOf: new AsOfRevisionHeader() }, options);
+    const about = { target, headers: keepAdmin(options), asOf: new AsOfRevisionHeader() };
+    return await this.#json({ method: "DELETE", ...about }, options);
   }
 
   /** The prefixes that have a quota, with their use. */
@@ -1014,6 +1016,10 @@ function credentialStoreFor(options: KevaClientOptions): CredentialStore {
 
 function jsonRequest(value: unknown, headers = {}): Pick<Request, "headers" | "body"> {
   return { headers: { "content-type": JSON_TYPE, ...headers }, body: utf8(JSON.stringify(value)) };
+}
+
+function keepAdmin(options: PolicyAddOptions): Record<string, string> {
+  return options.keepAdmin === true ? { "keva-keep-admin": "true" } : {};
 }
 
 function seconds(ms: number): string {

@@ -3,7 +3,7 @@
 import { warnOnConsole } from "./callbacks.ts";
 import { KevaClient, type KevaClientOptions } from "./client.ts";
 import { invalidArgument, KevaError } from "./error.ts";
-import { variable } from "./runtime.ts";
+import { isEmptyVariable, variable } from "./runtime.ts";
 import type {
   Bytes,
   Folder,
@@ -57,6 +57,9 @@ export async function connect(
   }
   const named = options.endpoints ?? variable("KEVA_ENDPOINTS");
   const next = "Set KEVA_ENDPOINTS, or pass the option endpoints.";
+  if (named === undefined && isEmptyVariable("KEVA_ENDPOINTS")) {
+    throw invalidArgument("KEVA_ENDPOINTS is empty", next);
+  }
   if (named === undefined && variable("KEVA_PROFILE") !== undefined) {
     throw invalidArgument("KEVA_PROFILE is set, but only the command line reads profiles", next);
   }

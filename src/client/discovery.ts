@@ -4,7 +4,8 @@
  * cluster, which leads and which are healthy.
  */
 
-import { isLoopback, isWildcard, leaderAmong, servesClients } from "../base/mod.ts";
+import { leaderAmong, servesClients } from "../base/mod.ts";
+import { isThisMachine } from "./clear_text.ts";
 import { type Endpoint, endpointText, parseEndpoint } from "./endpoint.ts";
 import { KevaError } from "./error.ts";
 import type { DiscoveredMember, EndpointSelector } from "./node_order.ts";
@@ -88,11 +89,12 @@ export class Discovery {
 
   /**
    * Parses addresses that came from `source`. Behind a tunnel, a loopback address may lead to
-   * another cluster, which only TLS would notice, so it becomes null.
+   * another cluster, which only TLS would notice, so it becomes null. So does one to which the
+   * token must not go.
    */
   #endpointsOf(addresses: readonly string[], source: Endpoint): (Endpoint | null)[] {
     const all = addresses.map((address) => parseEndpoint(address, source.scheme))
-      .map((parsed) => parsed.ok ? parsed.value : null);
+      .map((parsed) => parsed.ok && this.#transport.mayUse(parsed.value) ? parsed.value : null);
     this.#isLocal ||= isThisMachine(source) &&
       (source.scheme === "https" || all.some((one) => one?.port === source.port));
     return all.map((one) => one && (this.#isLocal || !isThisMachine(one)) ? one : null);
@@ -122,9 +124,4 @@ export class Discovery {
     });
     return { endpoint, value: JSON.parse(new TextDecoder().decode(body)) };
   }
-}
-
-function isThisMachine({ host }: Endpoint): boolean {
-  const bare = host.replace(/^\[|\]$/g, "");
-  return isLoopback(bare) || isWildcard(bare);
 }

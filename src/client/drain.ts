@@ -35,7 +35,9 @@ export async function requestDrain(transport: Transport, request: DrainRequest):
   // A proxy may speak plain HTTP although the nodes do not, and the token must not travel in clear.
   const hasTls = (member.status ? [member] : members).some(({ status }) => status?.certificate);
   const own = parseEndpoint(member.clientAddress, hasTls ? "https" : known.endpoint.scheme);
-  const direct = own.ok && urlOf(own.value) !== urlOf(known.endpoint) ? [own.value] : [];
+  const direct = own.ok && urlOf(own.value) !== urlOf(known.endpoint) && transport.mayUse(own.value)
+    ? [own.value]
+    : [];
   const isKnownUseful = forward || answeredBy === node || direct.length === 0;
   const failures: KevaError[] = [];
   for (const endpoint of isKnownUseful ? [known.endpoint, ...direct] : direct) {

@@ -32,22 +32,18 @@ export function parseEndpoint(text: string, scheme: Scheme = "http"): Result<End
   const host = hostOf(written);
   const port = Number(local ?? parts["port"] ?? PORT_STANDARD);
   if (port < 1 || port > 65_535 || host === null) return refused;
-  const endpoint = { scheme: (parts["scheme"] as Scheme | undefined) ?? scheme, host, port };
-  // A host that the URL parser rewrote gets a warning: a typo could send tokens to a stranger.
-  const isPlain = host === written || isLoopback(host);
-  return ok(isPlain ? endpoint : { ...endpoint, warning: `${written} means the address ${host}` });
+  return ok({ scheme: (parts["scheme"] as Scheme | undefined) ?? scheme, host, port });
 }
 
 /**
- * The host as `fetch` will understand it, or null if it is invalid. URL parsers read 127.1 and
- * 0x7f.1 as IPv4 addresses. A port in place of the host would give one like 0.0.14.217, which is
- * refused.
+ * The host as `fetch` will understand it, or null if it is invalid. URL parsers read 10.0.1 and
+ * 010.0.0.1 as other addresses than they seem, so a typing error would send tokens to a stranger.
  */
 function hostOf(written: string): string | null {
   if (!URL.canParse(`http://${written}`)) return null;
   const { hostname } = new URL(`http://${written}`);
   if (written.startsWith("[") || hostname === written.toLowerCase()) return written;
-  return hostname.startsWith("0.") && hostname !== "0.0.0.0" ? null : hostname;
+  return isLoopback(hostname) || hostname === "0.0.0.0" ? hostname : null;
 }
 
 export function endpointText({ host, port }: Endpoint): string {

@@ -30,7 +30,7 @@ const BRAND = Symbol.for("keva.KevaError");
  * A call that failed. `code` comes from the node (`noLeader`, `valueTooLarge`, …) or from the
  * client: `unreachable`, `tlsFailed`, `connectionLost`, `timeout`, `aborted`, `notKeva`, `notJson`,
  * `badEndpoint`, `nodeUnknown`, `tokenUnsendable`, `credentialsUnreadable`, `leaseLost`, `lockBusy`,
- * `valueInvalid`, `keyTaken`.
+ * `valueInvalid`, `keyTaken`, `tlsRequired`.
  */
 export class KevaError extends Error {
   override readonly name = "KevaError";

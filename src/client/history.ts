@@ -134,6 +134,7 @@ function changeOf(fields: Fields): PastChange {
     ...author !== undefined && { author },
     ...job !== undefined && { job },
     ...cause !== undefined && { cause },
+    ...fields["withheld"] === true && { withheld: true as const },
   };
   return fields["kind"] === "put"
     ? readable({ kind: "put", ...about, ...versionOf(fields) })

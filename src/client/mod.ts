@@ -11,5 +11,6 @@
  */
 
 export * from "./public.ts";
+export { ClearTextRule, isExposed } from "./clear_text.ts";
 export { isLockedOut } from "./error.ts";
 export { HeldRevert, type ValueKeeper } from "./held_revert.ts";

@@ -19,12 +19,33 @@ export type Runtime = {
     getBuiltinModule?(name: string): unknown;
   };
   readonly Bun?: unknown;
-  readonly Deno?: { createHttpClient(options: object): unknown };
+  readonly Deno?: {
+    createHttpClient(options: object): unknown;
+    readonly permissions?: { querySync(what: object): { readonly state: string } };
+  };
 };
 
 /** An environment variable. An empty one counts as unset. */
 export function variable(name: string): string | undefined {
   return (globalThis as Runtime).process?.env?.[name]?.trim() || undefined;
+}
+
+/** Like {@link variable}, but undefined where Deno would ask for the permission, or throw. */
+export function readableVariable(name: string): string | undefined {
+  const access = (globalThis as Runtime).Deno?.permissions?.querySync({
+    name: "env",
+    variable: name,
+  });
+  return (access?.state ?? "granted") === "granted" ? variable(name) : undefined;
+}
+
+/** Whether a variable is set, but to nothing. */
+export function isEmptyVariable(name: string): boolean {
+  return (globalThis as Runtime).process?.env?.[name]?.trim() === "";
+}
+
+export function isDeno(): boolean {
+  return (globalThis as Runtime).Deno !== undefined;
 }
 
 export function isBun(): boolean {

@@ -7,6 +7,7 @@
  */
 
 import { limits, unlessAborted } from "../base/mod.ts";
+import type { ClearTextRule } from "./clear_text.ts";
 import {
   authorizationOf,
   type Credentials,
@@ -58,6 +59,8 @@ export type Request = {
   readonly asOf?: AsOfRevisionHeader;
   /** True if nodes answer without looking at the token. Only given endpoints get it then. */
   readonly isPublic?: boolean;
+  /** What the body has that needs the same care as a token, such as "the invitation". */
+  readonly secret?: string;
   /** Is sent in place of the token in use. */
   readonly token?: string;
   /** True for a search for the members, which does not decide where other requests go. */
@@ -75,6 +78,7 @@ export class AsOfRevisionHeader {
 }
 
 const AS_OF = "keva-as-of";
+const TOKEN = "the token";
 
 export type Answer = {
   /** The node that answered. */
@@ -127,10 +131,12 @@ export class Transport {
   readonly cluster: OwnCluster;
   readonly #nodes: EndpointSelector;
   readonly #credentials: CredentialStore;
+  readonly #clearText: ClearTextRule;
   /** Who sent the failed writes that may have happened, by idempotency key. The newest is last. */
   readonly #doubtfulWrites = new Map<string, Credentials>();
 
-  constructor(nodes: EndpointSelector, credentials: CredentialStore) {
+  constructor(nodes: EndpointSelector, credentials: CredentialStore, clearText: ClearTextRule) {
+    this.#clearText = clearText;
     this.cluster = new OwnCluster(nodes.given);
     this.#nodes = nodes;
     this.#credentials = credentials;
@@ -140,6 +146,11 @@ export class Transport {
   get endpoints(): Endpoint[] {
     const all = [...this.#nodes.given, ...this.#nodes.members];
     return [...new Map(all.map((endpoint) => [endpointText(endpoint), endpoint])).values()];
+  }
+
+  /** False for an address that a node has named, if the token must not go there. */
+  mayUse(endpoint: Endpoint): boolean {
+    return this.#credentials.token === undefined || !this.#clearText.refusal(endpoint, TOKEN);
   }
 
   /** Makes the watches of some prefixes begin again with a `reset`. */
@@ -349,6 +360,9 @@ export class Transport {
     const isProbe = request.isPublic && !this.cluster.isGiven(url);
     const headers = fieldsOf(request, isProbe ? {} : credentials);
     validateHeaderValues(headers);
+    const secret = request.secret ?? ("authorization" in headers && TOKEN);
+    const exposure = secret && this.#clearText.refusal(endpoint, secret);
+    if (exposure) throw sending.effects.addTo(exposure);
     // Bun repeats a request if a reused connection breaks, 1.3 even in the middle of the answer. A
     // write could happen twice, and a watch would get its events again.
     const needsNewConnection = isBun() && (!mayRepeat(request) || sending.isStream === true);

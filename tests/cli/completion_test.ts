@@ -13,7 +13,7 @@ const ARGS = ["completion", "zsh", "--answer"];
 /** `|` is the cursor; without it, the cursor is at the end. */
 function question(line: string): Uint8Array {
   const [left, right = ""] = `keva ${line}`.split("|");
-  return new TextEncoder().encode(`${left}\0${right}\0\0HOME=/home/ann\0NODE=far:2\0`);
+  return new TextEncoder().encode(`${left}\0${right}\0\0HOME=/home/ann\0NODE=http://far:2\0`);
 }
 
 /** Sorted. "FILES" stands for the files that the shell adds. */
@@ -125,8 +125,8 @@ Deno.test("Tab skips the keys in a folder, and a list that is cut short has its 
 Deno.test("Tab uses the options for the connection anywhere on the line", async () => {
   const files = { "/home/ann/token": "secret" };
   const lines = [
-    "get -e far:2 --token secret ",
-    "-efar:2 --token=secret get ",
+    "get -e http://far:2 --token secret ",
+    "-ehttp://far:2 --token=secret get ",
     'get k| --endpoints "${NODE}" --token-file ~/token',
   ];
   for (const line of lines) {

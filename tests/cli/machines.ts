@@ -201,7 +201,8 @@ export class Site {
     const laptop = new Laptop(this);
     writeFile(laptop.disk, "ca.pem", cluster.signer);
     const trust = cluster.signer === "" ? [] : ["--cacert", "ca.pem"];
-    const flags = ["-e", cluster.hosts[0] as string, "--token", cluster.adminToken, ...trust];
+    const endpoint = `${cluster.signer === "" ? "http://" : ""}${cluster.hosts[0]}`;
+    const flags = ["-e", endpoint, "--token", cluster.adminToken, ...trust];
     return await laptop.ok(["token", "invite", name, "--timeout", "60", ...flags]);
   }
 

@@ -86,7 +86,7 @@ Deno.test("KevaClient refuses header fields that HTTP does not allow", async () 
 Deno.test("KevaClient refuses a token that cannot be sent, but accepts a line end after it", async () => {
   const fetch = () => Promise.resolve(Response.json({ revision: 1 }));
   const of = (token: string) =>
-    new KevaClient({ endpoints: ["host1:1"], fetch, token, discover: false });
+    new KevaClient({ endpoints: ["http://host1:1"], fetch, token, discover: false });
   const { code, effect, message } = await failure(of("sec\nret").put(KEY, VALUE));
   assert.deepEqual([code, effect], ["tokenUnsendable", "none"]);
   assert.ok(!message.includes("sec"));

@@ -13,7 +13,7 @@ async function renewed(...steps: Step[]) {
   const { fetch, calls } = fakeCluster(fine(), ...steps);
   const credentials = () => ({ token: calls.length < 2 ? "old" : "new" });
   const keva = new KevaClient({
-    endpoints: ["h"],
+    endpoints: ["http://h"],
     fetch,
     credentials,
     discover: false,
@@ -54,7 +54,7 @@ Deno.test("KevaClient names a file that it cannot use, and refuses rival options
 
 Deno.test("KevaClient.ready() waits for a node that lags, but not for a wrong token", async () => {
   const ready = (waitMs: number, ...steps: Step[]) =>
-    new KevaClient({ endpoints: ["h"], ...fakeCluster(...steps), discover: false })
+    new KevaClient({ endpoints: ["http://h"], ...fakeCluster(...steps), discover: false })
       .ready({ waitMs });
   const lagging = problem(401, { ...TOKEN_UNKNOWN_ON_STALE_NODE });
   await ready(Infinity, "refused", fine(), lagging, fine(), fine());
@@ -87,7 +87,7 @@ Deno.test("KevaClient says why it could not replace a token that is refused", as
   const { fetch, calls } = fakeCluster(fine(), ...Array.from({ length: 30 }, refused));
   const credentials = () =>
     calls.length === 0 ? { token: "old" } : assert.fail("EACCES: web.token");
-  const keva = new KevaClient({ endpoints: ["h"], fetch, credentials, discover: false });
+  const keva = new KevaClient({ endpoints: ["http://h"], fetch, credentials, discover: false });
   await keva.get("k");
   await assert.rejects(keva.get("k", { timeoutMs: 1_000 }), { status: 401, next: /EACCES/ });
 });

@@ -213,7 +213,7 @@ Deno.test("KevaClient sends no token to members that expect TLS behind a plain p
     sent.add(new Headers(init?.headers).get("authorization"));
     return Promise.reject(new TypeError("invalid HTTP version parsed"));
   };
-  const keva = new KevaClient({ endpoints: ["proxy:1"], fetch, token: "secret" });
+  const keva = new KevaClient({ endpoints: ["http://proxy:1"], fetch, token: "secret" });
   await keva.ready();
   await keva.put("k", "v");
   await keva.close();

@@ -50,7 +50,11 @@ Deno.test("the permissions of a token are fetched as soon as it has worked", asy
     init?.signal?.throwIfAborted();
     return new Promise((_, reject) => init?.signal?.addEventListener("abort", reject));
   };
-  const keva = new KevaClient({ endpoints: ["h"], fetch, credentials: () => ({ token: "a" }) });
+  const keva = new KevaClient({
+    endpoints: ["http://h"],
+    fetch,
+    credentials: () => ({ token: "a" }),
+  });
   await keva.get("k");
   assert.ok(asked.includes("/v1/policy/own"), asked.join());
   await keva.close();

@@ -93,11 +93,13 @@ clusterTest("the exit code is true if the thread that seeds TLS is late", {
   ],
   nodes: 1,
 }, async ({ cluster }) => {
+  // The main thread has to begin a handshake, so that there is a generator to free.
+  await cluster.start();
   const cwd = cluster.directory;
   const source = `${ROOT}/tests/e2e/testdata/late_threads.c`;
   await printed("gcc", { args: ["-shared", "-fPIC", source, "-o", "late.so"], cwd });
   const env = { LD_PRELOAD: `${cwd}/late.so` };
   const { code, stderr } = await output(BINARY, { args: await failingOverTls(cluster), cwd, env });
-  assert.match(stderr, /no node answers/);
+  assert.match(stderr, /TLS/);
   assert.equal(code, 1);
 });

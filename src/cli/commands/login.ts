@@ -7,15 +7,21 @@
 
 import { Command } from "@commander-js/extra-typings";
 import { CommandError, hex, printableText, usageError, utf8 } from "../../base/mod.ts";
-import { type Fetch, KevaClient, KevaError, parseEndpoints, urlOf } from "../../client/mod.ts";
+import {
+  ClearTextRule,
+  type Fetch,
+  KevaClient,
+  KevaError,
+  parseEndpoints,
+  urlOf,
+} from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { findProfileOverride } from "../connect/configured_nodes.ts";
 import { clientTlsFromFlagsOrEnv, createClientTls, type TlsFlags } from "../connect/credentials.ts";
 import { type LoginInvitation, parseLoginInvitation } from "../connect/login_invitation.ts";
-import { reachesMembers, updateProfile } from "../connect/profile_update.ts";
+import { isExposedUrl, reachesMembers, updateProfile } from "../connect/profile_update.ts";
 import { checkProfileName, type Profile, Profiles } from "../connect/profiles.ts";
 import { readInvitation } from "../io/input.ts";
-import { printNotice, warn } from "../io/messages.ts";
+import { printNotice } from "../io/messages.ts";
 import { certOption, privateKeyOption, timeoutOption } from "../io/options.ts";
 
 const EPILOGUE = `
@@ -23,7 +29,7 @@ const EPILOGUE = `
 interrupted, run it again on the same machine.
 
 The profile has the endpoints, the CA and the token. It becomes the current one,
-which commands use unless flags, variables or ./keva.toml name other nodes. See "keva profile".
+which commands use unless flags or variables name other nodes. See "keva profile".
 
 Examples:
   keva login kevalogin1_02c4…
@@ -57,7 +63,7 @@ export function loginCommand(context: Context) {
         madeBy: "keva token invite",
         parse: parseLoginInvitation,
       });
-      const invitation = withEndpoints(context, received, options.endpoints);
+      const invitation = withEndpoints(received, options.endpoints);
       const hasGivenEndpoints = options.endpoints !== undefined;
       const profiles = new Profiles(context);
       const connection = {
@@ -80,19 +86,26 @@ export function loginCommand(context: Context) {
 }
 
 function withEndpoints(
-  context: Context,
   invitation: Invitation,
   text: string | undefined,
 ): Invitation {
-  if (text === undefined) return invitation;
+  if (text === undefined) {
+    if (!invitation.endpoints.some(isExposedUrl)) return invitation;
+    throw new CommandError(
+      "the cluster has no TLS, so others could read the invitation and the token; to accept that, " +
+        `give --endpoints ${invitation.endpoints.join()}`,
+    );
+  }
   const scheme = invitation.authority === "" ? "http" : "https";
   const parsed = parseEndpoints(text, scheme);
   if (!parsed.ok) throw usageError(`--endpoints: ${parsed.error}`);
+  const rule = new ClearTextRule(text.split(","), parsed.value);
   for (const endpoint of parsed.value) {
+    const refusal = rule.refusal(endpoint, "the invitation");
+    if (refusal !== undefined) throw refusal;
     if (endpoint.scheme !== scheme) {
       throw usageError(`--endpoints: this invitation needs addresses with ${scheme}`);
     }
-    if (endpoint.warning !== undefined) warn(context, `--endpoints: ${endpoint.warning}`);
   }
   return { ...invitation, endpoints: parsed.value.map(urlOf) };
 }
@@ -210,13 +223,10 @@ function profileName(
 }
 
 function report(context: Context, profile: Profile): void {
-  const { name, cluster, user, authority } = profile;
+  const { name, cluster, user } = profile;
   context.stdout.write(
     `${printableText(`Logged in to ${cluster} as ${user}. The current profile is ${name}.`)}\n`,
   );
-  if (authority === "") {
-    warn(context, "the cluster has no TLS, so the token is sent in clear");
-  }
   if (profile.hasFixedEndpoints) {
     printNotice(
       context,
@@ -224,7 +234,10 @@ function report(context: Context, profile: Profile): void {
         "if that changes, log in again with --endpoints",
     );
   }
-  const source = findProfileOverride(context, name);
+  const { env } = context;
+  const source = ["KEVA_ENDPOINTS", "KEVA_CONFIG_FILE", "KEVA_TOKEN", "KEVA_TOKEN_FILE"]
+    .concat("KEVA_CACERT", env["KEVA_PROFILE"] === name ? [] : "KEVA_PROFILE")
+    .find((variable) => env[variable] !== undefined);
   if (source === undefined) return;
   printNotice(context, `${source} wins over it here, unless you give --profile ${name}`);
 }

@@ -1,7 +1,7 @@
 /** `keva profile`: the profiles of `keva login`. */
 
 import { Argument, Command } from "@commander-js/extra-typings";
-import { CommandError, printableText } from "../../base/mod.ts";
+import { CommandError, printableText, usageError } from "../../base/mod.ts";
 import { KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { profileTls } from "../connect/connect.ts";
@@ -15,14 +15,13 @@ import { table } from "../io/table.ts";
 import { withCompletionKind } from "../io/value_kind.ts";
 
 const EPILOGUE = `
-A command uses the first of these:
-  1. --endpoints, --profile or --working-directory
-  2. $KEVA_ENDPOINTS or $KEVA_PROFILE
-  3. the nodes in $KEVA_CONFIG_FILE, in ./keva.toml, or of "keva dev" in this directory
-  4. the current profile
-  5. a node that listens on localhost:380
-  6. the node in $KEVA_WORKING_DIRECTORY, ./keva-data or /var/lib/keva
-  7. a node that listens on localhost:3801
+A flag names the cluster of a command: --endpoints, --profile or --working-directory. Else a variable
+does: $KEVA_ENDPOINTS, $KEVA_PROFILE or $KEVA_CONFIG_FILE. Without either, a command uses the cluster
+that it finds, and fails if it finds two:
+  - the current profile
+  - the nodes in ./keva.toml, or of "keva dev" in this directory
+  - the node in $KEVA_WORKING_DIRECTORY, ./keva-data or /var/lib/keva
+Without a profile or a list of nodes, it also tries localhost:380 and localhost:3801.
 
 $KEVA_TOKEN, $KEVA_TOKEN_FILE, $KEVA_CACERT, $KEVA_CERT and $KEVA_KEY stand for the flags with these
 names; --profile and --working-directory ignore the first three. Without credentials, a command uses
@@ -196,6 +195,9 @@ function withTls(url: string): string {
 }
 
 function chosen(context: Context, { profile }: ProfileFlag): Profile {
+  if (profile === undefined && context.emptyVariables?.includes("KEVA_PROFILE")) {
+    throw usageError("KEVA_PROFILE is empty; set it, or unset it to use the current profile");
+  }
   const profiles = new Profiles(context);
   const name = profile ?? context.env["KEVA_PROFILE"] ?? profiles.current;
   if (name !== undefined) return profiles.get(name);

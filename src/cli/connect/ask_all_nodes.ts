@@ -122,7 +122,8 @@ function merged(answers: ReadonlyMap<string, Answer>, firstUrl: string): Cluster
 function directOf(answer: Answer): Member["direct"] {
   if (!(answer instanceof KevaError)) return { answeredBy: answer.answeredBy };
   // An operator token is valid on one node only, so a refusal does not mean a wrong address.
-  return answer.status === 401 || answer.status === 403 ? undefined : { failure: answer.message };
+  const isRefusal = answer.status === 401 || answer.status === 403 || answer.code === "tlsRequired";
+  return isRefusal ? undefined : { failure: answer.message };
 }
 
 function isSameCluster(one: ClusterStatus, other: ClusterStatus): boolean {

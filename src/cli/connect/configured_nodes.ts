@@ -3,7 +3,7 @@
  * because the configuration code would be a third of the modules that `keva get` loads.
  */
 
-import { catchCommandError, containsClusterCaName, hostAndPort } from "../../base/mod.ts";
+import { containsClusterCaName, hostAndPort } from "../../base/mod.ts";
 import {
   type BackupConfig,
   CA_CERTIFICATE_FILE,
@@ -26,29 +26,31 @@ import {
 } from "../../host/mod.ts";
 import type { Context } from "../context.ts";
 import { DEV_DIRECTORY, devNodes } from "./dev_config.ts";
+import type { Choice } from "./local_nodes.ts";
 import { derCertificatesIn } from "./login_invitation.ts";
 
 /** The URLs of the nodes, beginning with `first`. Null without a configuration. */
 export function configuredEndpoints(context: Context, first?: string): string[] | null {
   const config = configFor(context, first);
-  if (config === null) return null;
+  return config === null ? null : urlsIn(config, first);
+}
+
+function urlsIn(config: ClusterConfig, first?: string): string[] {
   const scheme = config.tls === undefined ? "http" : "https";
   return config.nodes
     .toSorted((a, b) => Number(b.identity === first) - Number(a.identity === first))
     .map(({ address, userPort }) => `${scheme}://${hostAndPort(address, userPort)}`);
 }
 
-/** Names the variable or local `keva.toml` that overrides the current profile, if any. */
-export function findProfileOverride(context: Context, profile: string): string | undefined {
-  const { env } = context;
-  const variable = ["KEVA_ENDPOINTS", "KEVA_CONFIG_FILE", "KEVA_TOKEN", "KEVA_TOKEN_FILE"]
-    .concat("KEVA_CACERT", env["KEVA_PROFILE"] === profile ? [] : "KEVA_PROFILE")
-    .find((name) => env[name] !== undefined);
-  return variable ?? [CONFIG_FILE, DEV_CONFIG_FILE].find((path) => {
-    const lists = catchCommandError(() =>
-      hasConfigFile(context, path) && fileListsNodes(context, path)
-    );
-    return !lists.ok || lists.value;
+/** The clusters of `./keva.toml` and of a `keva dev` in this directory. */
+export function listedClusters(context: Context): (Choice & { readonly urls: string[] })[] {
+  return [CONFIG_FILE, DEV_CONFIG_FILE].flatMap((path) => {
+    const config = configHere(context, [path]);
+    if (config === null) return [];
+    const urls = urlsIn(config);
+    return path === CONFIG_FILE
+      ? { what: `the nodes in ${path}`, how: `KEVA_CONFIG_FILE=${path}`, urls }
+      : { what: `that of "keva dev" in ${DEV_DIRECTORY}`, how: `--endpoints ${urls[0]}`, urls };
   });
 }
 
@@ -91,10 +93,13 @@ function configFor(context: Context, first: string | undefined): ClusterConfig |
  * service's file may be missing or lack nodes. Any other is reported, or a mistake in it would send
  * the command to another cluster.
  */
-function configHere(context: Context): ClusterConfig | null {
+function configHere(
+  context: Context,
+  paths = [configPath(context, {}), DEV_CONFIG_FILE],
+): ClusterConfig | null {
   const isNamed = configPath(context, {}) !== CONFIG_FILE;
   const hasDirectory = context.env["KEVA_WORKING_DIRECTORY"] !== undefined;
-  for (const configFile of [configPath(context, {}), DEV_CONFIG_FILE]) {
+  for (const configFile of paths) {
     const isThere = hasConfigFile(context, configFile);
     if (!isThere && !isNamed) continue;
     const isOfService = (isNamed && hasDirectory && isThere) ||

@@ -7,7 +7,14 @@
  */
 
 import { CommandError, Secret, type TlsClientSettings, usageError } from "../../base/mod.ts";
-import { type Fetch, KevaClient, KevaError, parseEndpoints, urlOf } from "../../client/mod.ts";
+import {
+  ClearTextRule,
+  type Fetch,
+  KevaClient,
+  KevaError,
+  parseEndpoints,
+  urlOf,
+} from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { printNotice, warn } from "../io/messages.ts";
 import {
@@ -21,7 +28,12 @@ import {
   tokenFromFlagsOrEnv,
 } from "./credentials.ts";
 import { FollowedProfile } from "./followed_profile.ts";
-import { isCertificateSubset, updateProfile, updateProfileInBackground } from "./profile_update.ts";
+import {
+  isCertificateSubset,
+  isExposedUrl,
+  updateProfile,
+  updateProfileInBackground,
+} from "./profile_update.ts";
 import { type Profile, Profiles } from "./profiles.ts";
 
 export type ConnectOptions = TokenFlags & TlsFlags & {
@@ -39,8 +51,9 @@ export type ConnectOptions = TokenFlags & TlsFlags & {
 
 export type { ClusterConnectionSettings };
 
-/** How `keva shell` hands its `--working-directory` to commands. No real variable has this name. */
+/** `keva shell` hands its flags to commands under their own names too, which no real variable has. */
 export const SHELL_DIRECTORY = "--working-directory";
+const [SHELL_ENDPOINTS, SHELL_PROFILE] = ["--endpoints", "--profile"];
 
 /** Variables that `--profile` and `-w` override, because they may be meant for another cluster. */
 const CLUSTER_VARIABLES = [
@@ -51,6 +64,10 @@ const CLUSTER_VARIABLES = [
   "KEVA_CACERT",
   SHELL_DIRECTORY,
 ];
+
+const NAMING_VARIABLES = ["KEVA_ENDPOINTS", "KEVA_PROFILE"];
+const NODE_VARIABLES = ["KEVA_CONFIG_FILE", "KEVA_WORKING_DIRECTORY"];
+const CREDENTIAL_VARIABLES = ["KEVA_TOKEN", "KEVA_TOKEN_FILE", "KEVA_CERT"];
 
 /**
  * Returns a client for the cluster that the options select. `first` is the node to try first, if
@@ -114,14 +131,23 @@ export function createClusterClient(
   context: Context,
   target: ClusterConnectionSettings,
 ): KevaClient {
-  const { endpoints, timeoutMs, token } = target;
+  const { timeoutMs, token } = target;
   return new KevaClient({
-    endpoints,
+    endpoints: endpointsAsWritten(target),
     timeoutMs,
     fetch: createClusterFetch(context, target),
     discover: false, // takes longer than it saves for a single command
     ...token && { token: token.reveal() },
   });
+}
+
+/** The client takes `http://` for the user's consent. An operator token stays on its machine anyway. */
+export function endpointsAsWritten(
+  { endpoints, acceptsClearText, isOperator }: ClusterConnectionSettings,
+): readonly string[] {
+  return acceptsClearText || isOperator
+    ? endpoints
+    : endpoints.map((url) => url.replace(/^http:\/\//, ""));
 }
 
 export function createClusterFetch(
@@ -143,17 +169,40 @@ export function envWithoutProfileConflicts(
   return Object.fromEntries(Object.entries(env).filter(([name]) => !ignored.includes(name)));
 }
 
-/**
- * Chooses endpoints and credentials. The endpoints come from the first of these that exists: flag,
- * data directory of `-w`, variable, named profile, `keva.toml`, that of `keva dev`, current
- * profile, a node of this machine.
- */
+/** Chooses endpoints and credentials; see "Which nodes a command uses" in docs/command_line.md. */
 export async function resolveConnectionSettings(
   outer: Context,
   options: ConnectOptions,
   first?: string,
 ): Promise<ClusterConnectionSettings> {
   const context = { ...outer, env: envWithoutProfileConflicts(outer, options) };
+  const isNamed = (options.profile ?? options.workingDirectory) !== undefined ||
+    SHELL_DIRECTORY in context.env || SHELL_PROFILE in context.env;
+  if (isNamed) return await chooseSettings(context, options, first);
+  // An empty variable is usually one whose source was not set. Nothing else may take its place.
+  const emptyAmong = (names: readonly string[]) =>
+    names.find((name) => context.emptyVariables?.includes(name));
+  const isUnset = (names: readonly string[]) => !names.some((name) => name in context.env);
+  if (options.endpoints === undefined && isUnset(NAMING_VARIABLES)) {
+    const empty = emptyAmong(NAMING_VARIABLES) ??
+      (isUnset(NODE_VARIABLES) && emptyAmong(NODE_VARIABLES));
+    if (empty) {
+      throw usageError(`${empty} is empty; set it, or unset it to use the default cluster`);
+    }
+  }
+  const target = await chooseSettings(context, options, first);
+  const empty = target.stored?.token && target.token && target.trust?.own === undefined &&
+    emptyAmong(CREDENTIAL_VARIABLES);
+  if (!empty) return target;
+  const other = target.isOperator ? "the node's operator token" : "the token of the profile";
+  throw usageError(`${empty} is empty; set it, or unset it to use ${other}`);
+}
+
+async function chooseSettings(
+  context: Context,
+  options: ConnectOptions,
+  first: string | undefined,
+): Promise<ClusterConnectionSettings> {
   const directory = options.workingDirectory ?? context.env[SHELL_DIRECTORY];
   const named = options.profile ?? context.env["KEVA_PROFILE"];
   const text = options.endpoints ?? context.env["KEVA_ENDPOINTS"];
@@ -166,10 +215,12 @@ export async function resolveConnectionSettings(
   // With --cacert, the user expects encryption.
   const isTrusting = (options.cacert ?? context.env["KEVA_CACERT"]) !== undefined;
   const expectsTls = isTrusting || (named !== undefined && Boolean(profile?.authority));
-  const others = text === undefined
-    ? configured
-    : givenEndpoints(context, { text, options, expectsTls, profile });
+  const written = text === undefined
+    ? undefined
+    : givenEndpoints({ text, options, expectsTls, profile });
+  const others = written?.endpoints ?? configured;
   const given: ClusterConnectionSettings = {
+    acceptsClearText: written?.acceptsClearText ?? false,
     endpoints: others ?? profile?.endpoints ?? [],
     isGiven: text !== undefined,
     token: tokenFromFlagsOrEnv(context, options),
@@ -183,14 +234,29 @@ export async function resolveConnectionSettings(
   if (given.endpoints.length === 0) {
     return (await local()).atThisMachine(context, given, { ...options, first });
   }
-  if (isOpen && others === null && profile && "KEVA_WORKING_DIRECTORY" in context.env) {
-    (await local()).reportOverruledDirectory(context, profile);
+  if (isOpen && !(configured !== null && "KEVA_CONFIG_FILE" in context.env)) {
+    const { requireOneCluster } = await import("./one_cluster.ts");
+    await requireOneCluster(context, { profile, timeoutMs: given.timeoutMs });
+  }
+  const areVariables = (options.endpoints ?? options.profile) === undefined &&
+    !(SHELL_ENDPOINTS in context.env || SHELL_PROFILE in context.env);
+  if (areVariables && named !== undefined && written && profile) {
+    requireEndpointOf(profile, written.endpoints);
   }
   const target = await withProfile(context, given, { options, profile, others, configured, first });
   const isAnonymous = target.token === undefined && target.trust?.own === undefined;
   const needsToken = isAnonymous && configured !== null &&
     configuration?.configuredNeedsCredentials(context, first);
   return needsToken ? (await local()).asLocalOperator(context, target, first) : target;
+}
+
+/** One of the two variables may be left from work on another cluster. */
+function requireEndpointOf({ name, endpoints, members }: Profile, given: readonly string[]): void {
+  if (given.some((url) => endpoints.includes(url) || members.includes(url))) return;
+  throw usageError(
+    `KEVA_ENDPOINTS names no node of ${name}, the profile in KEVA_PROFILE; unset one of them, ` +
+      "or choose with --endpoints or --profile",
+  );
 }
 
 type Selection = {
@@ -222,7 +288,8 @@ async function withProfile(
     authorities: () => followed.read().authority || undefined,
   };
   if (others === null) {
-    const target = { ...given, stored, token: given.token ?? own };
+    const acceptsClearText = profile.endpoints.some(isExposedUrl);
+    const target = { ...given, stored, token: given.token ?? own, acceptsClearText };
     return await atProfile(context, target, { profile, updatesFirst: options.updatesFirst });
   }
   const trust = pinnedFor(context, given, profile);
@@ -324,19 +391,16 @@ type GivenEndpoints = {
 
 /** Parses endpoints. They default to https if TLS is expected or the profile has them as https. */
 function givenEndpoints(
-  context: Context,
   { text, options, expectsTls, profile }: GivenEndpoints,
-): string[] {
+): { endpoints: string[]; acceptsClearText: boolean } {
   const source = options.endpoints === undefined ? "KEVA_ENDPOINTS" : "--endpoints";
   const secure = parseEndpoints(text, "https");
   const areKnown = secure.ok &&
     secure.value.every((one) => profile?.endpoints.includes(urlOf(one)));
   const parsed = expectsTls || areKnown ? secure : parseEndpoints(text, "http");
   if (!parsed.ok) throw usageError(`${source}: ${parsed.error}`);
-  for (const { warning } of parsed.value) {
-    if (warning !== undefined) warn(context, `${source}: ${warning}`);
-  }
-  return parsed.value.map(urlOf);
+  const { isAccepted } = new ClearTextRule(text.split(","), parsed.value);
+  return { endpoints: parsed.value.map(urlOf), acceptsClearText: isAccepted };
 }
 
 /**

@@ -24,6 +24,8 @@ export type ClusterConnectionSettings = {
   readonly endpoints: readonly string[];
   /** The user gave the endpoints, by `--endpoints` or KEVA_ENDPOINTS. */
   readonly isGiven: boolean;
+  /** The user has written `http://`, here or at the login. See `ClearTextRule`. */
+  readonly acceptsClearText?: boolean;
   readonly token: Secret | undefined;
   readonly trust: ClientTls | undefined;
   readonly timeoutMs: number;

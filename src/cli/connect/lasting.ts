@@ -7,7 +7,12 @@ import { sleep, type Timer, unlessAborted } from "../../base/mod.ts";
 import { KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { printNotice, warn } from "../io/messages.ts";
-import { type ConnectOptions, resolveConnectionSettings, withMembers } from "./connect.ts";
+import {
+  type ConnectOptions,
+  endpointsAsWritten,
+  resolveConnectionSettings,
+  withMembers,
+} from "./connect.ts";
 import { RenewedCredentials } from "./renewed_credentials.ts";
 
 const RETRY_MS = 500;
@@ -42,12 +47,12 @@ export class LastingConnection {
   }
 
   private constructor(context: Context, credentials: RenewedCredentials, waitMs: number) {
-    const { endpoints, timeoutMs, token } = credentials.target;
+    const { timeoutMs, token } = credentials.target;
     this.#context = context;
     this.#waitMs = waitMs;
     this.credentials = credentials;
     this.client = new KevaClient({
-      endpoints,
+      endpoints: endpointsAsWritten(credentials.target),
       timeoutMs,
       credentials: () => credentials.read(),
       onNarrowerToken: () => warn(context, NARROWER_TOKEN),

@@ -35,13 +35,13 @@ import type { Context } from "../context.ts";
 import { printNotice } from "../io/messages.ts";
 import { type ClusterConnectionSettings, createClientTls } from "./credentials.ts";
 import {
+  type Choice,
   localDirectories,
   nodeInDirectory,
   nodeInNamedDirectory,
   severalNodesError,
+  twoClustersError,
 } from "./local_nodes.ts";
-import { isCertificateSubset } from "./profile_update.ts";
-import type { Profile } from "./profiles.ts";
 
 type Settings = ClusterConnectionSettings;
 
@@ -81,7 +81,7 @@ export async function atThisMachine(
     endpoints: [`${isPinned ? "https" : "http"}://localhost:${port}`],
   });
   if (await listens(context, { host: "localhost", port: PORT_STANDARD })) {
-    return atStandardPort(context, at(PORT_STANDARD));
+    return await atStandardPort(context, at(PORT_STANDARD));
   }
   try {
     const node = await chooseNode(context, localNodes(context), first);
@@ -111,19 +111,19 @@ const NOTHING_FOUND =
   'use "keva login" or --endpoints, or start one with "keva dev"';
 
 /** Uses the files of the node that listens on port 380, if they can be found and read. */
-function atStandardPort(context: Context, given: Settings): Settings {
+async function atStandardPort(context: Context, given: Settings): Promise<Settings> {
   const found = catchCommandError(() => localNodes(context));
   const nodes = found.ok ? found.value : [];
   const node = nodes.find((one) => {
     const { host, port } = listenAddresses(one).clients;
     return port === PORT_STANDARD && (isLoopback(host) || isWildcard(host));
   });
+  const atPort = (port: number) => ({ what: `localhost:${port}`, how: `--endpoints ${port}` });
   if (node === undefined && nodes[0] !== undefined) {
-    const flag = `-w ${shellPath(nodes[0].workingDirectory)}`;
-    printNotice(
-      context,
-      `using localhost:${PORT_STANDARD}; for this machine's other node, give ${flag}`,
-    );
+    throw twoClustersError(atPort(PORT_STANDARD), nodeAsChoice(nodes[0]));
+  }
+  if (node === undefined && await listens(context, { host: "localhost", port: PORT_USUAL })) {
+    throw twoClustersError(atPort(PORT_STANDARD), atPort(PORT_USUAL));
   }
   const own = node && catchCommandError(() => atNode(context, given, node));
   return own?.ok ? own.value : given;
@@ -151,21 +151,12 @@ export async function asLocalOperator(
   return target;
 }
 
-/** Says so if the current profile wins over KEVA_WORKING_DIRECTORY and may mean another cluster. */
-export function reportOverruledDirectory(context: Context, profile: Profile): void {
-  const found = catchCommandError(() => localNodes(context)[0]);
-  const node = found.ok ? found.value : undefined;
-  if (node && profile.endpoints.includes(urlOf(node, node.self.address))) return;
-  const own = node && caCertificatesOf(context, node);
-  if (own !== undefined && isCertificateSubset(own, profile.authority)) return;
-  printNotice(
-    context,
-    `using the current profile ${profile.name}; for the node of KEVA_WORKING_DIRECTORY, give -w ` +
-      shellPath(context.env["KEVA_WORKING_DIRECTORY"] ?? ""),
-  );
+export function nodeAsChoice({ workingDirectory }: Config): Choice {
+  const path = shellPath(workingDirectory);
+  return { what: `the node in ${path}`, how: `-w ${path}` };
 }
 
-function localNodes(context: Context): Config[] {
+export function localNodes(context: Context): Config[] {
   const named = dataDirectoryFromFlagOrEnv(context, {});
   if (named !== undefined) return [nodeInNamedDirectory(context, named)];
   return localDirectories(context).flatMap((path) => nodeInDirectory(context, path) ?? []);
@@ -210,7 +201,7 @@ async function atNodeThatShouldRun(
 }
 
 /** Completes the user's settings from a node's directory. Throws {@link NodeFilesDenied}. */
-function atNode(context: Context, given: Settings, node: Config): Settings {
+export function atNode(context: Context, given: Settings, node: Config): Settings {
   const authorities = given.trust?.authorities ?? caCertificatesOf(context, node);
   const made = authorities === given.trust?.authorities
     ? undefined
@@ -278,6 +269,11 @@ function portAt(node: Config, host: string): number {
 
 function urlOf(node: Config, host: string): string {
   return `${node.tls === undefined ? "http" : "https"}://${hostAndPort(host, portAt(node, host))}`;
+}
+
+/** The URLs under which a node may be known to others. */
+export function urlsOf(node: Config): string[] {
+  return [node.self.address, localHost(node)].map((host) => urlOf(node, host));
 }
 
 function runs(context: Context, node: Config): Promise<boolean> {

@@ -107,6 +107,21 @@ export function isOutsideSandbox(workingDirectory: string, path: string): boolea
   return isService && /^\/(boot|efi|etc|home|root|run\/user|tmp|usr|var\/tmp)(\/|$)/.test(path);
 }
 
+export function isOfService(directory: string): boolean {
+  return SYSTEM_DIRECTORIES.includes(directory);
+}
+
+/** A cluster that a command could mean, and the flag or variable that names it. */
+export type Choice = { readonly what: string; readonly how: string };
+
+export function twoClustersError(one: Choice, other: Choice): CommandError {
+  return usageError(
+    printableText(
+      `two clusters could be meant, ${one.what} and ${other.what}; choose with ${one.how} or ${other.how}`,
+    ),
+  );
+}
+
 export function severalNodesError(directories: readonly string[]): CommandError {
   return usageError(
     `there are several nodes here (${directories.join(", ")}); choose one with --working-directory`,
@@ -158,7 +173,7 @@ function configFlagsFor(
     return { workingDirectory, configFile: named };
   }
   // The service does not read the keva.toml of the current directory, which anybody may have made.
-  const isSystem = SYSTEM_DIRECTORIES.includes(directory);
+  const isSystem = isOfService(directory);
   if (hasOwn && !isSystem) return { workingDirectory };
   const ofDev = `${directoryOf(directory)}/${CONFIG_FILE}`;
   // With -w alone, `keva serve` takes only settings from the service's file, and never its nodes.

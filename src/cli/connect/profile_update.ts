@@ -16,6 +16,7 @@ import {
 import {
   type Endpoint,
   type Fetch,
+  isExposed,
   KevaClient,
   KevaError,
   parseEndpoint,
@@ -98,12 +99,14 @@ export async function reachesMembers(
 ): Promise<boolean> {
   const { endpoints } = await clientOf(profile, options.fetch).endpoints(options);
   const ending = new AbortController();
-  const probes = memberUrls(endpoints, profile.endpoints[0] ?? "").map((url) =>
-    clientOf({ ...profile, endpoints: [url] }, options.fetch)
-      .endpoints({ timeoutMs: Math.min(options.timeoutMs, PROBE_MS), signal: ending.signal }).then(
-        () => ending.abort(),
-      )
-  );
+  const probes = memberUrls(endpoints, profile.endpoints[0] ?? "").filter(isAllowedFor(profile))
+    .map((url) =>
+      clientOf({ ...profile, endpoints: [url] }, options.fetch)
+        .endpoints({ timeoutMs: Math.min(options.timeoutMs, PROBE_MS), signal: ending.signal })
+        .then(
+          () => ending.abort(),
+        )
+    );
   return (await Promise.allSettled(probes)).some(({ status }) => status === "fulfilled");
 }
 
@@ -121,6 +124,16 @@ export function memberUrls(addresses: readonly string[], reached: string): strin
 export function isLoopbackUrl(url: string): boolean {
   const endpoint = parseEndpoint(url);
   return endpoint.ok && isLoopback(bareHost(endpoint.value));
+}
+
+export function isExposedUrl(url: string): boolean {
+  const endpoint = parseEndpoint(url);
+  return endpoint.ok && isExposed(endpoint.value);
+}
+
+/** A profile has another machine without TLS only if the user has accepted that at the login. */
+function isAllowedFor({ endpoints }: Profile): (url: string) => boolean {
+  return (url) => !isExposedUrl(url) || endpoints.some(isExposedUrl);
 }
 
 function bareHost({ host }: Endpoint): string {
@@ -147,7 +160,8 @@ async function newEndpoints(
     return response;
   };
   const answer = await clientOf(profile, noting).endpoints(options);
-  const members = memberUrls(Array.isArray(answer.endpoints) ? answer.endpoints : [], reached);
+  const members = memberUrls(Array.isArray(answer.endpoints) ? answer.endpoints : [], reached)
+    .filter(isAllowedFor(profile));
   if (members.length === 0) return {};
   // A member may now be listed by a name that this machine cannot use. So an address that has
   // answered stays, and so do all former ones while a name is unknown here.

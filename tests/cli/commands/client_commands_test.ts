@@ -181,7 +181,7 @@ Deno.test("get takes its endpoints from flag, variable, configuration, keva dev 
   const env = { KEVA_ENDPOINTS: "host7:7,host8:8" };
   assert.equal(await asked({ env, files }, "--endpoints", "host9:9"), "host9:9");
   assert.equal(await asked({ env, files }), "host7:7");
-  assert.equal(await asked({ files: { ...files, ...devFiles } }), "[::1]:2");
+  assert.equal(await asked({ files }), "[::1]:2");
   assert.equal(await asked({ files: devFiles }), "127.0.0.1:2");
   assert.equal(await asked({}), "localhost:380");
   const named = { KEVA_CONFIG_FILE: "other.toml" };
@@ -193,7 +193,7 @@ Deno.test("options for the connection may precede the command", async () => {
   const lines = [
     ["--endpoints", "host9:9", "get", "k"],
     ["--endpoints=host9:9", "--timeout", "3", "get", "--", "get"],
-    ["--token", "get", "-e", "host9:9", "get", "k"],
+    ["--token", "get", "-e", "http://host9:9", "get", "k"],
   ];
   for (const args of lines) {
     const { exit, call, stderr } = await against(item(BINARY), args);

@@ -24,7 +24,8 @@ async function doctor(answer: Answer, ...args: string[]) {
       .fetch(input, init);
   };
   const cluster = { fetch, calls: [] };
-  return { calls, ...await keva(["doctor", "-e", "10.0.0.1:3801", ...args], { cluster }) };
+  const endpoint = `${args.includes("--token") ? "http://" : ""}10.0.0.1:3801`;
+  return { calls, ...await keva(["doctor", "-e", endpoint, ...args], { cluster }) };
 }
 
 function kindsIn(stdout: string): string[] {
@@ -58,7 +59,7 @@ WARNING: the disk of n2 is nearly full, and 1 more.
 [warning] an upgrade is not finished
   Cause: The cluster still has format version 2, so it cannot use what the new version adds.
   Fix:   All nodes have the new version. They cannot return to the old one after this:
-           keva upgrade finish --endpoints 10.0.0.1:3801
+           keva upgrade finish --endpoints http://10.0.0.1:3801
 `,
   );
 });

@@ -175,7 +175,7 @@ laptopTest("the token of a profile goes only to its own cluster", async (test) =
   }
   await laptop.fails(["get", "a"], { KEVA_CONFIG_FILE: "other.toml" });
   writeFile(laptop.disk, "keva.toml", config);
-  assert.match(await laptop.fails(["get", "a"]), /neither a token nor/);
+  assert.match(await laptop.fails(["get", "a"]), /two clusters could be meant/);
   assert.ok(site.arrived.length > 10);
   assert.deepEqual(
     site.arrived.filter(({ authorization }) => authorization?.includes(token)),
@@ -329,7 +329,11 @@ laptopTest("keva profile env and get give a profile to other programs", async (t
 
   laptop.configDirectory = FOLDER;
   const invitation = await site.invite(await site.addCluster("plain", ""), "ann");
-  assert.match((await laptop.keva(["login", invitation])).stderr, /sent in clear/);
+  site.arrived.length = 0;
+  assert.match(await laptop.fails(["login", invitation]), /give --endpoints http:\/\/plain:380$/m);
+  assert.match(await laptop.fails(["login", invitation, "-e", "plain"]), /without TLS/);
+  assert.equal(site.arrived.length, 0);
+  await laptop.ok(["login", invitation, "-e", "http://plain"]);
   await laptop.ok(["put", "a", "1"]);
   assert.match(await laptop.ok(["profile", "env"]), /^unset KEVA_CACERT$/m);
 });
@@ -343,7 +347,7 @@ laptopTest("a damaged profile stops only the commands that need it", async (test
   const downgraded = good.replaceAll("https:", "http:");
   for (const text of ["", "null", "[]", good.slice(0, 99), '{"endpoints":1}', downgraded]) {
     writeFile(laptop.disk, path, text);
-    await laptop.ok(["put", "a", "1", "-e", "plain", "--token", plain.adminToken]);
+    await laptop.ok(["put", "a", "1", "-e", "http://plain", "--token", plain.adminToken]);
     assert.match(
       await laptop.fails(["get", "a"]),
       /keva\.json is damaged.*move it aside/,

@@ -46,9 +46,9 @@ Deno.test("serve ignores empty variables", async () => {
   assert.deepEqual(await serve({ env: { KEVA_LOG_FORMAT: " \r" } }), await serve({}));
 });
 
-Deno.test("client commands ignore empty variables", async () => {
+Deno.test("client commands ignore empty variables for which nothing else is used", async () => {
   const cluster = fakeCluster(new Response(null, { status: 204 }));
-  const names = ["TOKEN", "TOKEN_FILE", "CACERT", "CERT", "KEY", "ENDPOINTS", "CONFIG_FILE"];
+  const names = ["TOKEN", "TOKEN_FILE", "CACERT", "CERT", "KEY"];
   const env = Object.fromEntries(names.map((name) => [`KEVA_${name}`, ""]));
   await keva(["delete", "a"], { env, cluster, files: FILES });
   assert.equal(new URL(cluster.calls[0]?.url ?? "").origin, "http://127.0.0.1:3801");
@@ -143,15 +143,13 @@ Deno.test("empty paths, and new ones with control characters, are refused", asyn
   assert.equal(await said(""), "keva: --working-directory is an empty path\n");
 });
 
-Deno.test("a short address in --endpoints is used, with a warning for another machine", async () => {
+Deno.test("a short address in --endpoints is used only for this machine", async () => {
   const get = (endpoint: string) =>
     keva(["status", "--json", "-e", endpoint], { cluster: fakeCluster(Response.json(STATUS)) });
   assert.equal((await get("127.1:3801")).stderr, "");
   const { exit, stderr } = await get("10.1:3801");
-  assert.deepEqual([exit, stderr], [
-    0,
-    "keva: warning: --endpoints: 10.1 means the address 10.0.0.1\n",
-  ]);
+  assert.equal(exit, 2);
+  assert.match(stderr, /"10.1:3801" is not an endpoint/);
 });
 
 const STATUS = { members: [{ id: "host1", reachable: true, status: { role: "leader" } }] };

@@ -94,8 +94,8 @@ Deno.test("the shell passes its options for the connection to all commands", asy
   const { fetch, calls } = withoutMembers(
     fakeCluster(done({ revision: 1 }), done({ revision: 2 })),
   );
-  const args = ["--endpoints", "far:1", "--token", "keva_secret"];
-  await typed(["delete a", "delete b --endpoints near:2"], { args, fetch });
+  const args = ["--endpoints", "http://far:1", "--token", "keva_secret"];
+  await typed(["delete a", "delete b --endpoints http://near:2"], { args, fetch });
   const about = ({ url, headers }: Call) => [new URL(url).host, headers.get("authorization")];
   assert.deepEqual(calls.map(about), [
     ["far:1", "Bearer keva_secret"],

@@ -33,21 +33,12 @@ Deno.test("parseEndpoint() takes a port without a host as one of this machine", 
   ]);
 });
 
-Deno.test("parseEndpoint() accepts other forms of IPv4 addresses, and warns of other machines", () => {
+Deno.test("parseEndpoint() accepts other forms of IPv4 addresses only for this machine", () => {
   for (const text of ["127.1", "127.0.1", "2130706433", "0x7f.1", "0177.0.0.1", "127.0.0.01"]) {
     const value = { scheme: "http", host: "127.0.0.1", port: 3801 };
     assert.deepEqual(parseEndpoint(`${text}:3801`), { ok: true, value }, text);
   }
-  const others = {
-    "10.1": "10.0.0.1",
-    "010.0.0.1": "8.0.0.1",
-    "1.2.3.4.": "1.2.3.4",
-    "0": "0.0.0.0",
-  };
-  for (const [text, host] of Object.entries(others)) {
-    const value = { scheme: "http", host, port: 1, warning: `${text} means the address ${host}` };
-    assert.deepEqual(parseEndpoint(`${text}:1`), { ok: true, value });
-  }
+  for (const text of ["10.1", "010.0.0.1", "1.2.3.4."]) assert.ok(!parseEndpoint(text).ok, text);
 });
 
 Deno.test("parseEndpoint() refuses numbers that are the address of no machine", () => {

@@ -94,18 +94,78 @@ Deno.test("a command uses the node of the variable, else of this directory, else
   );
 });
 
-Deno.test("what selected a cluster in earlier releases wins over a node of this machine", async () => {
+const LISTED = '[[node]]\nidentity = "a"\naddress = "a"\nkeva_port = 1\nuser_port = 2\n';
+
+Deno.test("a command that finds two clusters names both, and asks neither", async () => {
+  const [here, dev] = [node("./keva-data/n1", "n1"), { "./keva-data/keva.toml": LISTED }];
+  const other = { "./keva.toml": LISTED.replace('address = "a"', 'address = "b"') };
   const env = { KEVA_WORKING_DIRECTORY: "/d" };
-  const listed = '[[node]]\nidentity = "a"\naddress = "a"\nkeva_port = 1\nuser_port = 2\n';
-  const files = { ...ALL, ...PROFILE };
-  assert.equal(await asked({ files, env: { ...env, KEVA_ENDPOINTS: "e:1" } }), "http://e:1 -");
-  assert.equal(await asked({ files: { ...ALL, "./keva.toml": listed }, env }), "http://a:2 -");
-  assert.equal(await asked({ files, env }), "https://far:1 of-ann");
-  assert.match(await said({ files, env }, "status"), /using the current profile far; .* -w \/d\n/);
-  assert.doesNotMatch(await said({ files }, "status"), /using the current profile/);
-  const both = { files: ALL, listening: [380, 3801] };
-  assert.equal(await asked(both), "http://localhost:380 -");
-  assert.match(await said(both, "status"), /using localhost:380; .* -w \.\/keva-data\/n1\n/);
+  const cases: [Given, string][] = [
+    [{ files: { ...PROFILE, ...here } }, "--profile far or -w ./keva-data/n1"],
+    [{ files: { ...PROFILE, ...node(SYSTEM, "sys") } }, `--profile far or -w ${SYSTEM}`],
+    [{ files: { ...PROFILE, ...ALL }, env }, "--profile far or -w /d"],
+    [{ files: { ...PROFILE, ...dev } }, "--profile far or --endpoints http://a:2"],
+    [{ files: { ...PROFILE, ...other } }, "--profile far or KEVA_CONFIG_FILE=keva.toml"],
+    [{ files: { ...dev, ...other } }, "KEVA_CONFIG_FILE=keva.toml or --endpoints http://a:2"],
+    [{ files: { ...here, ...other } }, "KEVA_CONFIG_FILE=keva.toml or -w ./keva-data/n1"],
+    [{ files: here, listening: [380, 3801] }, "--endpoints 380 or -w ./keva-data/n1"],
+    [{ listening: [380, 3801] }, "--endpoints 380 or --endpoints 3801"],
+  ];
+  for (const [given, choices] of cases) {
+    assert.equal((await asked(given)).split("; choose with ")[1], `${choices}\n`);
+  }
+  const variables = { KEVA_PROFILE: "far", KEVA_ENDPOINTS: "e:1" };
+  assert.match(await asked({ files: PROFILE, env: variables }), /names no node of far/);
+});
+
+Deno.test("a node counts as part of the profile's cluster if it has the same origin", async () => {
+  for (
+    const [origin, expected] of [["1", /no node answers at far:1/], ["2", /two clusters/]] as const
+  ) {
+    const { options, fetch: refuse } = setUp({ files: { ...PROFILE, ...node(SYSTEM, "sys") } });
+    const fetch: Context["fetch"] = (input, init) =>
+      String(input).startsWith("https://10.0.0.1:3801/v1/members/endpoints")
+        ? Promise.resolve(Response.json({ origin, endpoints: ["10.0.0.1:3801"] }))
+        : refuse(input, init);
+    const overrides = { ...options.overrides, tlsFetch: () => ok(fetch) };
+    assert.match((await keva(["get", "a"], { ...options, overrides })).stderr, expected);
+  }
+});
+
+Deno.test("an empty variable selects neither another cluster nor other credentials", async () => {
+  for (const files of [PROFILE, node(SYSTEM, "sys")]) {
+    const names = "ENDPOINTS PROFILE CONFIG_FILE WORKING_DIRECTORY TOKEN TOKEN_FILE CERT";
+    for (const name of names.split(" ").map((name) => `KEVA_${name}`)) {
+      assert.match(await asked({ files, env: { [name]: "" } }), new RegExp(`${name} is empty`));
+    }
+  }
+  const env = { KEVA_PROFILE: "", KEVA_TOKEN: "", KEVA_ENDPOINTS: "e:1" };
+  assert.equal(await asked({ env }), "http://e:1 -");
+  assert.match(await asked({ files: PROFILE, env }, "status", "--profile", "far"), / of-ann$/);
+});
+
+Deno.test("a token goes to another machine without TLS only after http://", async () => {
+  const env = { KEVA_TOKEN: "t" };
+  for (const command of ["get a", "status", "doctor", "watch a", "ui --no-open", "keys reload"]) {
+    for (
+      const given of [{ env, files: { "./keva.toml": LISTED } }, {
+        env: { ...env, KEVA_ENDPOINTS: "a:2" },
+      }]
+    ) {
+      const { sent, options } = setUp(given);
+      const { stdout, stderr } = await keva(command.split(" "), options);
+      assert.match(stdout + stderr, /the token would go to a:2 without TLS/, command);
+      assert.deepEqual(sent, [], command);
+    }
+  }
+  assert.equal(await asked({ env }, "get", "a", "-e", "http://a:2"), "http://a:2 t");
+});
+
+Deno.test("a variable names the cluster, whatever else is here", async () => {
+  const files = { ...ALL, ...PROFILE, "./keva.toml": LISTED };
+  assert.equal(await asked({ files, env: { KEVA_ENDPOINTS: "e:1" } }), "http://e:1 -");
+  assert.equal(await asked({ files, env: { KEVA_PROFILE: "far" } }), "https://far:1 of-ann");
+  assert.equal(await asked({ files, env: { KEVA_CONFIG_FILE: "keva.toml" } }), "http://a:2 -");
   const selected = { files, env: { KEVA_ENDPOINTS: "e:1" } };
   assert.match(await asked(selected, "drain"), /give either the name of the node/);
 });
@@ -176,7 +236,7 @@ Deno.test("serve says what to do if the data directory has no node", async () =>
 });
 
 Deno.test("without any files, a command tries port 380 and then 3801, but keeps its token", async () => {
-  assert.equal(await asked({ listening: [380, 3801] }), "http://localhost:380 -");
+  assert.equal(await asked({ listening: [380] }), "http://localhost:380 -");
   assert.equal(await asked({}), "http://localhost:3801 -");
   assert.match(await asked({ env: { KEVA_TOKEN: "t" } }), /give --endpoints 3801/);
   assert.match(await said({}, "status"), /no cluster is selected; using localhost:3801/);
