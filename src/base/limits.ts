@@ -227,7 +227,7 @@ export const limits = {
   /** The keys and values that one transaction of a revert writes. More take several. */
   revertKeysMax: 500,
   revertBytesMax: 8 * MIB,
-  /** The earlier items that a client keeps in memory. It leaves a larger revert to the node. */
+  /** The earlier items that a client keeps in memory. It refuses a larger revert. */
   heldRevertBytesMax: 256 * MIB,
 
   /** The size of a value file, unless `storage.segment_bytes` is lower or there is little data. */

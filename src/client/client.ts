@@ -20,7 +20,7 @@ import { bytesOf, bytesParameter, isBinary, keyTarget, withParameters } from "./
 import { list, type ListPageFetcher, queryParametersForRead, revisionAt } from "./list.ts";
 import { acquireLock, holder, watchHolder } from "./lock.ts";
 import { EndpointSelector } from "./node_order.ts";
-import { Revert } from "./revert.ts";
+import { revert } from "./revert.ts";
 import { awaitRemoval } from "./removal.ts";
 import {
   type Answer,
@@ -376,7 +376,7 @@ export class KevaClient {
     // A second attempt to overwrite would also undo what others wrote after the first one.
     const isRepeatable = options.conflicts !== "overwrite";
     const send = this.#historyRequests(options, { isRepeatable });
-    return await new Revert({ client: this, send }, { ...options, since, until }).run();
+    return await revert({ client: this, send }, { ...options, since, until });
   }
 
   /**

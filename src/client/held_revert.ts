@@ -1,13 +1,26 @@
 /**
- * A revert whose earlier items this process holds, because the history lacks them or would drop them
+ * A revert whose earlier items this process holds, because the history lacks them or could drop them
  * half way. It writes ordinary transactions, with the same checks as a revert on a node.
  */
 
-import { bytesEqual, EMPTY, growthBytesOf, limits, printedKey } from "../base/mod.ts";
+import {
+  bytesEqual,
+  bytesText,
+  EMPTY,
+  fromBase64,
+  growthBytesOf,
+  hasPrefix,
+  limits,
+  printedKey,
+} from "../base/mod.ts";
+import { coversKey, type KeyPermissions } from "./covered_keys.ts";
 import { pause } from "./deadline.ts";
 import { KevaError } from "./error.ts";
 import type {
+  Bytes,
+  CallOptions,
   Difference,
+  HistoryRoom,
   KeyCalls,
   RevertAnswer,
   RevertOptions,
@@ -18,9 +31,14 @@ import type {
 /** Keeps a value, and returns the function that reads it again. */
 export type ValueKeeper = (value: Uint8Array) => Promise<() => Promise<Uint8Array>>;
 
+export type RevertCalls = KeyCalls & {
+  historyRoom(options: CallOptions & { prefix: Bytes | undefined }): Promise<HistoryRoom>;
+  permissions(options: CallOptions): Promise<KeyPermissions>;
+};
+
 type Options = Pick<
   RevertOptions,
-  "conflicts" | "leased" | "asJob" | "signal" | "timeoutMs" | "onProgress"
+  "prefix" | "conflicts" | "leased" | "asJob" | "signal" | "timeoutMs" | "onProgress"
 >;
 
 type Write = {
@@ -32,8 +50,8 @@ type Write = {
   revision: number | undefined;
   /** Whether the item to replace has a lifetime or a lease, and so may go by itself. */
   readonly mayLapse: boolean;
-  /** 1 if the write needs more space, -1 if not, and 0 if the present size is not known. */
-  readonly growth: number;
+  /** How much more of a quota the write uses. Undefined if the present size is not known. */
+  readonly growthBytes: number | undefined;
 };
 
 /** Each key takes a check and a step. The bytes fit into a request with the default settings. */
@@ -45,6 +63,8 @@ export class HeldRevert {
   readonly #keep: ValueKeeper | undefined;
   #waitsLeft = FULL_DISK.waits;
   readonly #writes: Write[] = [];
+  /** The writes before this index are settled. */
+  #settled = 0;
 
   /** Without `keep`, the values stay in memory. */
   constructor(keep?: ValueKeeper) {
@@ -62,9 +82,8 @@ export class HeldRevert {
     const item = before && { ...before, value: EMPTY };
     const mayLapse = (after?.expiresMs ?? after?.lease) !== undefined;
     const isSizeUnknown = afterwards === "changed" && before !== null;
-    const growth = growthBytesOf({ key, before, after }) > 0 ? 1 : -1;
     this.#writes.push({
-      growth: isSizeUnknown ? 0 : growth,
+      growthBytes: isSizeUnknown ? undefined : growthBytesOf({ key, before, after }),
       mayLapse,
       key,
       item,
@@ -73,12 +92,20 @@ export class HeldRevert {
     });
   }
 
-  async write(client: KeyCalls, options: Options): Promise<RevertAnswer> {
+  /** The earlier items that `write` may not have stored before it failed. */
+  async *unwrittenItems(): AsyncGenerator<Version & { key: Uint8Array; value: Uint8Array }> {
+    for (const { key, item, value } of this.#writes.slice(this.#settled)) {
+      if (item !== null) yield { ...item, key, value: await valueOf(value) };
+    }
+  }
+
+  async write(client: RevertCalls, options: Options): Promise<RevertAnswer> {
+    if (this.needsParts) await this.#checkAllParts(client, options);
     // With the shrinking keys first, no part exceeds a quota into which the result fits.
-    this.#writes.sort((a, b) => a.growth - b.growth);
+    this.#writes.sort((a, b) => Math.sign(a.growthBytes ?? 0) - Math.sign(b.growthBytes ?? 0));
     const done = { reverted: 0, kept: 0, skipped: 0, revisions: [] as number[] };
     let conflict: Write | undefined;
-    for (let at = 0; at < this.#writes.length;) {
+    for (let at = 0; at < this.#writes.length; this.#settled = at) {
       const parts = [this.#partAt(at)];
       at += (parts[0] as Write[]).length;
       for (let part; (part = parts.pop());) {
@@ -108,6 +135,34 @@ export class HeldRevert {
     }
     if (conflict) throw conflictAt(conflict, "; all keys without such a change were reverted");
     return done;
+  }
+
+  /** The node would refuse only a later part, and leave the keys half reverted. */
+  async #checkAllParts(client: RevertCalls, { prefix, signal, timeoutMs }: Options): Promise<void> {
+    const call = { ...signal && { signal }, ...timeoutMs && { timeoutMs } };
+    const { write } = await client.permissions(call);
+    const denied = this.#writes.find(({ key }) => !coversKey(write, key));
+    if (denied) {
+      const [message, next] = [
+        `you may not write ${printedKey(denied.key)}`,
+        "Ask an administrator for a rule.",
+      ];
+      throw new KevaError({ code: "forbidden", status: 403, effect: "none", message, next });
+    }
+    const { quotas = [] } = await client.historyRoom({ ...call, prefix }).catch((error) => {
+      // A node before 0.4.0 does not say how much room there is.
+      if (error instanceof KevaError && error.status === 404) return { quotas: [] };
+      throw error;
+    });
+    for (const { prefix64, freeBytes } of quotas) {
+      const limited = fromBase64(prefix64) as Uint8Array;
+      const growthBytes = this.#writes.filter(({ key }) => hasPrefix(key, limited))
+        .reduce((sum, one) => sum + (one.growthBytes ?? -Infinity), 0);
+      if (growthBytes <= Math.max(0, freeBytes)) continue;
+      const message = `the result exceeds a quota by ${bytesText(growthBytes - freeBytes)}`;
+      const next = "Delete items, or raise the quota.";
+      throw new KevaError({ code: "quotaExceeded", status: 507, effect: "none", message, next });
+    }
   }
 
   #partAt(start: number): Write[] {
@@ -153,9 +208,13 @@ export class HeldRevert {
   }
 }
 
+async function valueOf(kept: Write["value"]): Promise<Uint8Array> {
+  return kept instanceof Uint8Array ? kept : await kept();
+}
+
 async function stepOf({ key, item, value: kept }: Write): Promise<TransactionStep> {
   if (item === null) return { op: "delete", key };
-  const value = kept instanceof Uint8Array ? kept : await kept();
+  const value = await valueOf(kept);
   const { contentType, lease, expiresMs } = item;
   const lifetime = lease !== undefined ? { lease } : expiresMs !== undefined && { expiresMs };
   return { op: "put", key, value, contentType, ...lifetime };

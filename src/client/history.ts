@@ -48,9 +48,8 @@ export async function* history(
 export async function* diff(
   send: Send,
   options: DiffOptions,
-  after64?: string,
 ): AsyncGenerator<Difference, void, void> {
-  for (let rest = { ...spanParameters(options), ...after64 && { after64 } };;) {
+  for (let rest = spanParameters(options);;) {
     const target = withParameters(`${ROUTE}/diff`, {
       ...readParameters(options),
       ...options.job !== undefined && { job: options.job },
@@ -64,32 +63,23 @@ export async function* diff(
   }
 }
 
-/** Has the node revert, and yields the answer to each part. `after` is where the next one begins. */
-export async function* revertOnNode(
-  send: Send,
-  options: RevertOptions,
-): AsyncGenerator<RevertAnswer & { readonly after: string }, void, void> {
-  const fixed = {
+/** Has the node revert in one transaction. */
+export async function revertOnNode(send: Send, options: RevertOptions): Promise<RevertAnswer> {
+  const answer = await postRevert(send, {
     ...keyParameters(options),
     ...options.job !== undefined && { job: options.job },
-    ...options.inParts === true && { in_parts: "true" },
     ...options.leased === true && { leased: "true" },
+    ...spanParameters(options),
+  }, options);
+  return {
+    reverted: Number(answer["reverted"]),
+    kept: Number(answer["kept"]),
+    skipped: Number(answer["skipped"] ?? 0),
+    revisions: answer["reverted"] === 0 ? [] : [Number(answer["revision"])],
   };
-  for (let rest = spanParameters(options);;) {
-    const part = await revertPart(send, { ...fixed, ...rest }, options);
-    yield {
-      reverted: Number(part["reverted"]),
-      kept: Number(part["kept"]),
-      skipped: Number(part["skipped"] ?? 0),
-      revisions: part["reverted"] === 0 ? [] : [Number(part["revision"])],
-      after: String(part["next64"]),
-    };
-    if (part["next64"] === undefined) return;
-    rest = nextPage(part);
-  }
 }
 
-function revertPart(
+function postRevert(
   send: Send,
   parameters: Record<string, string>,
   { conflicts = "fail" }: RevertOptions,

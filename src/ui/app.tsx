@@ -2,10 +2,14 @@
 
 import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
-import type { KevaClient } from "../client/mod.ts";
+import {
+  ALL_PERMISSIONS,
+  type KevaClient,
+  type KeyPermissions,
+  NO_PERMISSIONS,
+} from "../client/mod.ts";
 import { Banner } from "./banner.tsx";
 import { mayDropDraft, rescueDraft } from "./common/draft.ts";
-import { ALL_PERMISSIONS, type KeyPermissions, NO_PERMISSIONS } from "./common/permissions.ts";
 import { usePoll } from "./common/poll.ts";
 import type { KeyReadContext } from "./common/reader.ts";
 import { linkTo, type Route, useRoute } from "./common/route.ts";

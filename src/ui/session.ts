@@ -1,7 +1,6 @@
 /** The visitor's token, and the client that sends it. The token lasts as long as the tab. */
 
-import { KevaClient } from "../client/mod.ts";
-import type { KeyPermissions } from "./common/permissions.ts";
+import { KevaClient, type KeyPermissions } from "../client/mod.ts";
 
 const STORED = "keva.session";
 const TIMEOUT_MS = 4_000;

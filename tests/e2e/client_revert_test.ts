@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { KevaClient } from "../../src/client/mod.ts";
+import { withLimits } from "../support/with_limits.ts";
 import { clusterTest } from "./support/cluster.ts";
 
 const OPTIONS = { nodes: 1, settings: "[storage]\nhistory_bytes = 2000000\n" };
@@ -30,6 +31,14 @@ clusterTest("a revert in parts keeps its source", OPTIONS, async ({ cluster }) =
   await fill(client, "a/", 5_000);
   const url = `http://${endpoint}/v1/history/revert?prefix=a/&since=${since}&in_parts=true`;
   assert.match(await (await fetch(url, { method: "POST" })).text(), /would push the values/);
+  await withLimits(
+    { heldRevertBytesMax: 100_000 },
+    () =>
+      assert.rejects(client.revert({ prefix: "a/", since, inParts: true }), {
+        effect: "none",
+        message: /take more than/,
+      }),
+  );
   assert.equal((await client.revert({ prefix: "a/", since, inParts: true })).reverted, 1_100);
   assert.deepEqual(await sizesOf(client, "a/"), [4]);
 
@@ -42,7 +51,6 @@ clusterTest("a revert in parts keeps its source", OPTIONS, async ({ cluster }) =
     discover: false,
     timeoutMs: 60_000,
     async fetch(url, init) {
-      assert.doesNotMatch(String(url), /revert/);
       if (String(url).includes("/txn") && ++parts === 2) {
         await client.put("a/5/0", "vvvv");
         await client.put("a/6/0", "later");

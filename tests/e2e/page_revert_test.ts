@@ -9,6 +9,7 @@ import { type Cluster, clusterTest } from "./support/cluster.ts";
 import { textOf } from "./support/kv.ts";
 
 const OPTIONS = { nodes: 1, needs: [BROWSER] };
+const TXN = "**/v1/storage/txn*";
 const REVERT = "**/v1/history/revert*";
 
 async function start(cluster: Cluster) {
@@ -90,12 +91,13 @@ clusterTest(
     await preview(visit, good);
     await visit.sees("and 400 more");
     const seen = Promise.withResolvers<void>();
-    await visit.page.route(
-      `${REVERT}after64*`,
-      (route) => seen.promise.then(() => route.continue()),
-    );
+    let parts = 0;
+    await visit.page.route(TXN, async (route) => {
+      if (++parts === 2) await seen.promise;
+      await route.continue();
+    });
     await visit.button("Revert 600 keys in parts").click();
-    await visit.sees("500 done");
+    await visit.sees("64 done");
     await visit.check("revert-parts");
     await put(["between"], "others");
     seen.resolve();
@@ -108,15 +110,15 @@ clusterTest(
     await put(keys.slice(0, 10), "bad");
     await preview(visit, long);
     await visit.button("Revert 10 keys").click();
+    let puts = 0;
     await visit.page.route(
-      `${REVERT}after64*`,
+      (url) => url.pathname.startsWith("/v1/storage/key/"),
       (route) =>
-        route.fulfill({
+        route.request().method() !== "PUT" || ++puts !== 9 ? route.continue() : route.fulfill({
           status: 400,
           contentType: "application/problem+json",
           json: { code: "parameterInvalid", detail: "Broken off.", effect: "none" },
         }),
-      { times: 1 },
     );
     await visit.button("Revert 10 keys in parts").click();
     await visit.sees("Broken off");

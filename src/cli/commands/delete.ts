@@ -4,12 +4,11 @@ import { CommandError, historyBytesOf, printedKey, usageError } from "../../base
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
-import { permissionError } from "../history/permission.ts";
+import { checkWritable, denialOf } from "../history/permission.ts";
 import { printUndo, writesAt } from "../history/undo_command.ts";
 import { itemCountText } from "../io/counter.ts";
 import { describeError } from "../error.ts";
 import { keyBase64Option, keyHexOption, parseKey, parsePrefix } from "../io/key_argument.ts";
-import { warn } from "../io/messages.ts";
 import {
   clientCommand,
   clientWriteOptions,
@@ -17,13 +16,14 @@ import {
   ifRevisionOption,
   timeoutOption,
 } from "../io/options.ts";
+import { failIfPartial } from "../io/partial.ts";
 import { checkPrefixReach, rawPrefixOption } from "../io/prefix_reach.ts";
-import { checkUndoFits, planUndo, type UndoPlan } from "../history/undo_plan.ts";
+import { checkUndoFits, planUndo, type UndoPlan, type UndoScope } from "../history/undo_plan.ts";
 
 const EPILOGUE = `
 Deleting a key that does not exist succeeds. With --prefix, all items are removed in one
 transaction. Before "keva upgrade finish", more than about 10,000 take several. The command
-that undoes it goes to standard error.
+that undoes it goes to standard error, if you may read the keys.
 
 Examples:
   keva delete greeting
@@ -60,11 +60,10 @@ export function deleteCommand(context: Context) {
         checkPrefixReach(prefix, { ...options, all: options.all ?? options.dryRun });
         const client = await connect(context, options);
         const plan = await planUndo(context, client);
-        const target = { prefix, flags: options, asJob: plan.asJob };
-        await checkUndo(context, client, { prefix, plan });
+        const scope = await checkUndo(context, client, { prefix, plan });
+        const target = { prefix, flags: options, asJob: plan.asJob, scope };
         if (options.dryRun) {
-          const denied = await permissionError(client, { prefix });
-          if (denied) warn(context, `the delete may fail, or remove more keys: ${denied.message}`);
+          checkWritable(context, plan.permissions, { selections: [{ prefix }], dryRun: true });
           return await listKeys(context, client, { prefix, ...options.json && { json: true } });
         }
         const { deleted, revisions } = await deleteAll(client, prefix, plan.asJob).catch(
@@ -95,13 +94,14 @@ async function checkUndo(
   context: Context,
   client: KevaClient,
   { prefix, plan }: { prefix: Uint8Array; plan: UndoPlan },
-): Promise<void> {
-  if (plan.limitBytes === undefined) return;
+): Promise<UndoScope> {
+  if (denialOf(plan.permissions, "read", { prefix })) return "none";
+  if (plan.limitBytes === undefined) return "selection";
   let bytes = 0;
   for await (const item of client.list({ prefix })) {
     if ((bytes += historyBytesOf(item.key, item.bytes)) > plan.limitBytes) break;
   }
-  checkUndoFits(context, plan, bytes);
+  return checkUndoFits(context, plan, bytes) ? "selection" : "none";
 }
 
 async function listKeys(
@@ -110,7 +110,7 @@ async function listKeys(
   { prefix, json }: { readonly prefix: Uint8Array; readonly json?: true },
 ): Promise<void> {
   let count = 0;
-  for await (const { key } of keva.list({ prefix })) {
+  for await (const { key } of keva.list({ prefix, onPartial: failIfPartial(prefix) })) {
     count++;
     if (!json) await stdout.send(`- ${printedKey(key)}\n`);
   }

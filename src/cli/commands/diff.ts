@@ -23,13 +23,14 @@ import { clusterIdOption } from "../backup/backup_place.ts";
 import { compareWithBackup } from "../history/backup_differences.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { printNotice } from "../io/messages.ts";
+import { noteIfPartial } from "../io/partial.ts";
 
 const EPILOGUE = `
 ${SELECTION_HELP}
 
 A line with - has the earlier value of a key, and one with + the later one. A line with ~ is followed
 by the changed lines of a longer text. Bytes that are not printable are escaped. Keys that have changed
-back, or that you may not read, are left out.
+back are left out.
 
 With --backup, the earlier values come from there, and the later ones are those of the cluster now.
 --until then leaves out the keys that have changed only after that moment.
@@ -75,7 +76,7 @@ export function diffCommand(context: Context) {
         );
       };
       if (backup === undefined) {
-        const span = { since: since ?? 0, until, job };
+        const span = { since: since ?? 0, until, job, onPartial: noteIfPartial(context) };
         for await (const one of client.diff({ ...selection, ...span, consistency, values: true })) {
           await visit(one);
         }

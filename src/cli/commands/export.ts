@@ -27,10 +27,11 @@ import {
   pastRevisionOption,
   timeoutOption,
 } from "../io/options.ts";
+import { failIfPartial, failUnlessAccepted, partialOption } from "../io/partial.ts";
 import { allKeysOption, checkPrefixGiven } from "../io/prefix_reach.ts";
 
 const EPILOGUE = `
-All items are from the same moment, without those that the caller may not read and watch. A file or
+All items are from the same moment. You must be allowed to read the whole prefix. A file or
 directory appears only when it is complete, and only you can read it.
 
 In the format jsonl, each line is an object with key, value, contentType and, if the item expires or
@@ -57,6 +58,7 @@ export function exportCommand(context: Context) {
     .option("-f, --file <path>", "write to this file or new directory instead of standard output")
     .option("--prefix <prefix>", "the same as PREFIX")
     .addOption(allKeysOption())
+    .addOption(partialOption())
     .addOption(separatorOption())
     .addOption(pastRevisionOption(context))
     .option("--stale", "read from one node only, which may lag behind")
@@ -96,6 +98,7 @@ type ExportOptions = ConnectOptions & {
   readonly file?: string | undefined;
   readonly format: Format;
   readonly separator?: string | undefined;
+  readonly partial?: true | undefined;
   readonly consistency: Consistency;
   readonly revision?: Moment | "now" | undefined;
 };
@@ -110,8 +113,10 @@ async function exportItems(
   const counter = new ProgressCounter(context, { verb: "exported" });
   try {
     const client = await connect(context, options);
-    const [job, at] = [{ ...options, context, sink, counter, signal }, options.revision ?? "now"];
-    const revision = await (at === "now" ? writeAll(client, job) : writeEarlier(client, at, job));
+    const [job, at] = [{ ...options, context, sink, counter, signal }, options.revision];
+    const revision = at === undefined || at === "now"
+      ? await writeWatched(client, job) ?? await writeListed(client, undefined, job)
+      : await writeListed(client, at, job);
     await sink.finish();
     counter.clear();
     if (counter.items === 0 && file === undefined && FILE_NAME.test(text)) {
@@ -147,31 +152,41 @@ type LeaseEnd = (id: string) => Promise<{ readonly expiresMs?: number }>;
  * Returns a lookup of when each lease expires. Leases are not exported, so their items get that
  * expiry time instead. Otherwise an imported lock key would hold its lock forever.
  */
-function leaseEnds(context: Context, keva: KevaClient): LeaseEnd {
-  let known: Promise<ReadonlyMap<string, number> | null> | undefined;
+function leaseEnds({ context, consistency }: Job, keva: KevaClient): LeaseEnd {
+  let known: Promise<ReadonlyMap<string, number>> | undefined;
   const read = async () => {
     try {
       return new Map((await keva.leases()).map(({ id, expiresMs }) => [id, expiresMs]));
     } catch (error) {
-      if (!(error instanceof KevaError)) throw error;
-      warn(context, `items with a lease are written as permanent: ${error.message}`);
-      return null;
+      // Without a majority, which only a stale export can do without, no lease is renewed.
+      if (!(error instanceof KevaError) || consistency !== "stale") throw error;
+      warn(context, `items with a lease are written as expired: ${error.message}`);
+      return new Map();
     }
   };
-  return async (id) => {
-    const ends = await (known ??= read());
-    return ends === null ? {} : { expiresMs: ends.get(id) ?? context.ports.clock.wallTime() };
-  };
+  return async (id) => ({
+    expiresMs: (await (known ??= read())).get(id) ?? context.ports.clock.wallTime(),
+  });
 }
 
 /**
- * Writes all items and returns their revision. It reads the initial items of a watch, because they
- * are a consistent snapshot, unlike the pages of a list.
+ * Writes all items and returns their revision, or null if the caller may not watch them all. The
+ * initial items of a watch are one state, and unlike the pages of a list they need no history.
  */
-async function writeAll(keva: KevaClient, job: Job): Promise<number> {
+async function writeWatched(keva: KevaClient, job: Job): Promise<number | null> {
+  try {
+    return await writeInitialItems(keva, job);
+  } catch (error) {
+    if (error instanceof KevaError && error.status === 403 && job.counter.items === 0) return null;
+    throw error;
+  }
+}
+
+async function writeInitialItems(keva: KevaClient, job: Job): Promise<number> {
   const { prefix, consistency, format, sink, counter, signal } = job;
-  let leaseEnd = leaseEnds(job.context, keva);
-  for await (const event of keva.watch({ prefix, initial: true, consistency, signal })) {
+  let leaseEnd = leaseEnds(job, keva);
+  const onPartial = failIfPartial(prefix);
+  for await (const event of keva.watch({ prefix, initial: true, consistency, signal, onPartial })) {
     if (event.kind === "synced") return event.revision;
     if (event.kind === "put") {
       const end = event.lease && format === "jsonl" ? await leaseEnd(event.lease) : {};
@@ -179,19 +194,22 @@ async function writeAll(keva: KevaClient, job: Job): Promise<number> {
       counter.add(event.key.length + event.value.length);
     } else if (event.kind === "reset") {
       if (!sink.restart()) throw new CommandError("the connection broke; run it again");
-      leaseEnd = leaseEnds(job.context, keva); // the new state may have newer leases
+      leaseEnd = leaseEnds(job, keva); // the new state may have newer leases
       counter.items = counter.bytes = 0;
     }
   }
   throw new CommandError("the watch ended before all items were sent; run it again");
 }
 
-/** Like {@link writeAll}, for an earlier moment, which a watch cannot begin with. */
-async function writeEarlier(keva: KevaClient, at: Moment, job: Job): Promise<number> {
+/** Writes the items of a moment, or of now, and returns their revision. It needs only `read`. */
+async function writeListed(keva: KevaClient, at: Moment | undefined, job: Job): Promise<number> {
   const { prefix, consistency, format, sink, counter, signal } = job;
-  const leaseEnd = leaseEnds(job.context, keva);
+  const leaseEnd = leaseEnds(job, keva);
+  const onPartial = failUnlessAccepted(prefix, job);
   const revision = await keva.revision({ at, signal, consistency });
-  for await (const item of keva.list({ prefix, revision, consistency, values: true, signal })) {
+  for await (
+    const item of keva.list({ prefix, revision, consistency, values: true, signal, onPartial })
+  ) {
     const end = item.lease && format === "jsonl" ? await leaseEnd(item.lease) : {};
     await sink.add({ ...item, value: item.value as Uint8Array, ...end });
     counter.add(item.key.length + item.bytes);

@@ -13,6 +13,7 @@ import {
   pastRevisionOption,
   timeoutOption,
 } from "../io/options.ts";
+import { noteIfPartial } from "../io/partial.ts";
 import { ITEM_LINES_HELP, printItems, staleOption } from "./list.ts";
 
 const EPILOGUE = `
@@ -54,7 +55,12 @@ export function getCommand(context: Context) {
           );
         }
         const client = await connect(context, options);
-        const items = client.list({ prefix, values: true, ...clientReadOptions(options) });
+        const items = client.list({
+          prefix,
+          values: true,
+          onPartial: noteIfPartial(context),
+          ...clientReadOptions(options),
+        });
         return await printItems(context, items, options);
       }
       const key = parseKey(text, options);

@@ -23,6 +23,7 @@ import {
   timeoutOption,
   wholeNumberParser,
 } from "../io/options.ts";
+import { noteIfPartial } from "../io/partial.ts";
 import { staleOption } from "./list.ts";
 
 const EPILOGUE = `
@@ -64,7 +65,14 @@ export function historyCommand(context: Context) {
       const { since, limit, consistency, json } = options;
       const selection = parseSelection(text, options);
       const client = await connect(context, options);
-      const changes = client.history({ ...selection, since, limit, consistency, values: true });
+      const changes = client.history({
+        ...selection,
+        since,
+        limit,
+        consistency,
+        values: true,
+        onPartial: noteIfPartial(context),
+      });
       let next = await changes.next();
       const isEmpty = next.done;
       for (; !next.done; next = await changes.next()) {

@@ -13,7 +13,7 @@ import {
   shellPath,
   usageError,
 } from "../../base/mod.ts";
-import { type KevaClient, KevaError } from "../../client/mod.ts";
+import { ALL_PERMISSIONS, coversKey, type KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { connect, type ConnectOptions } from "../connect/connect.ts";
 import { resolvePath } from "../formats/directory.ts";
@@ -23,7 +23,7 @@ import type { ImportSource, SourceItem } from "../formats/import_changes.ts";
 import { ItemImporter } from "../formats/item_importer.ts";
 import {
   printUndo,
-  type Target,
+  type UndoTarget,
   withUndo,
   type Writes,
   writesAt,
@@ -34,7 +34,7 @@ import { openInput } from "../io/input.ts";
 import { abortableChunks, runInterruptibly } from "../io/interruption.ts";
 import { type ExportedItem, ITEM_LINE_BYTES_MAX } from "../formats/item_line.ts";
 import { readJsonValues } from "../formats/json_values.ts";
-import { permissionError } from "../history/permission.ts";
+import { checkReadable, checkWritable } from "../history/permission.ts";
 import { parsePrefix } from "../io/key_argument.ts";
 import { readLines } from "../io/lines.ts";
 import { printNotice, warn } from "../io/messages.ts";
@@ -52,7 +52,13 @@ import {
   type ReachFlags,
 } from "../io/prefix_reach.ts";
 import { mayBeEmpty } from "../io/unset_values.ts";
-import { checkUndoFits, checkUndoKept, planUndo, type UndoPlan } from "../history/undo_plan.ts";
+import {
+  checkUndoFits,
+  checkUndoKept,
+  planUndo,
+  type UndoPlan,
+  undoScopeOf,
+} from "../history/undo_plan.ts";
 import { clashesOf } from "../formats/import_clashes.ts";
 
 const EPILOGUE = `
@@ -69,7 +75,7 @@ with a lease. One that names a lease is left out if that has ended.
 An input without keys is refused. Without a terminal, --dry-run prints values only with --values.
 
 If an import fails, the message says what was stored. It is safe to run it again. The command that
-undoes the stored changes goes to standard error.
+undoes the stored changes goes to standard error, if you may read their keys.
 
 Examples:
   keva import .env --prefix shop/
@@ -208,19 +214,24 @@ async function importChanges(
 ): Promise<void> {
   const { client, under: prefix, prune = false, dryRun = false } = options;
   const { stdout } = context;
+  const plan = await planUndo(context, client, prefix);
+  const { asJob, quotas, permissions } = plan;
+  for (const { key } of dryRun ? source.items : []) checkReadable(permissions, { key });
   const { changes, unchanged, leased } = await compare(client, source, { prefix, prune, dryRun });
+  checkWritable(context, permissions, { selections: changes, dryRun });
   if (leased > 0) printNotice(context, `not pruned, because of a lease: ${itemCountText(leased)}`);
   if (options.prefix !== undefined) {
     for (const text of await clashesOf(client, changes, prefix)) {
       warn(context, text);
     }
   }
-  const added = changes.filter(({ exists }) => !exists).length;
-  const deleted = changes.filter(({ item }) => item === undefined).length;
+  const compared = changes.filter(({ key }) => coversKey(permissions.read, key));
+  const unseen = changes.length - compared.length;
+  const added = compared.filter(({ exists }) => !exists).length;
+  const deleted = compared.filter(({ item }) => item === undefined).length;
   const counts = `${prefix.length === 0 ? "" : `${printedKey(prefix)}: `}${added} added, ` +
-    `${changes.length - added - deleted} changed, ${deleted} deleted, ${unchanged} unchanged`;
-  const plan = await planUndo(context, client, prefix);
-  const { asJob, quotas } = plan;
+    `${compared.length - added - deleted} changed, ${deleted} deleted, ${unchanged} unchanged` +
+    (unseen > 0 ? `, ${unseen} stored that you may not read` : "");
   const exceeded = exceededQuota(changes, quotas);
   if (exceeded) {
     const part = exceeded.prefix.length > prefix.length ? ` of ${printedKey(exceeded.prefix)}` : "";
@@ -231,27 +242,19 @@ async function importChanges(
     }
     warn(context, problem);
   }
-  checkUndoFits(
+  const fits = checkUndoFits(
     context,
     plan,
     changes.reduce((sum, one) => sum + historyBytesOf(one.key, one.replacedBytes), 0),
   );
   if (dryRun) {
-    const folder = prefix.length > 0 ? prefix : source.items.reduce<Uint8Array | undefined>(
-      (shared, { key }) => sharedFolder(shared ?? key, key),
-      undefined,
-    );
-    const denied = folder && await permissionError(client, { prefix: folder });
-    if (denied) {
-      const doubt = "keys that you may not read are shown as added, and the import may be refused";
-      warn(context, `${doubt}: ${denied.message}`);
-    }
     for (const change of changes) stdout.write(changeLines(change, showsValues(context, options)));
     return stdout.write(`${counts} (dry run; nothing was stored)\n`);
   }
   const revisions: number[] = [];
   const progress = { revisions, isInDoubt: false };
-  const target = { prefix, flags: options, asJob };
+  const scope = fits ? undoScopeOf(plan, { prefix }, { areKeysReadable: unseen === 0 }) : "none";
+  const target = { prefix, flags: options, asJob, scope };
   const doubtful = () => inDoubt(writesAt(revisions), plan);
   await runInterruptibly(
     context,
@@ -264,8 +267,7 @@ async function importChanges(
   const parts = revisions.length > 1 ? `, in ${revisions.length} transactions` : "";
   const when = revisions.length === 0 ? "" : ` (revision ${revisions.at(-1)}${parts})`;
   stdout.write(`${counts}${when}\n`);
-  const isPrefixDenied = await permissionError(client, { prefix }) !== undefined;
-  printUndo(context, target, { ...writesAt(revisions), isPrefixDenied });
+  printUndo(context, target, writesAt(revisions));
 }
 
 async function importItems(context: Context, options: ImportOptions): Promise<void> {
@@ -288,8 +290,8 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
   const items: SourceItem[] = [];
   let written = writesAt([]);
   let folder: Uint8Array | undefined;
-  let [expired, held, leased] = [0, 0, false];
-  let plan: UndoPlan = {};
+  let [expired, held, leased, areKeysReadable] = [0, 0, false, true];
+  let plan: UndoPlan = { permissions: ALL_PERMISSIONS };
   let planning: Promise<UndoPlan> | undefined;
   const put = async ({ key, value, ...about }: ExportedItem, place: string) => {
     // An export or a backup shows a lock or a registration as an item that expires.
@@ -300,6 +302,8 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
     folder = sharedFolder(folder ?? key, key);
     leased ||= about.lease !== undefined;
     plan = await (planning ??= planUndo(context, client));
+    const { read, write } = plan.permissions;
+    areKeysReadable &&= coversKey(read, key) || !coversKey(write, key);
     const { revision } = await client.put(key, value, { ...about, asJob: plan.asJob });
     const { first, last, count } = written;
     return written = {
@@ -308,8 +312,9 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
       count: count + 1,
     };
   };
-  const target = (): Target => ({
+  const target = (): UndoTarget => ({
     prefix: folder ?? EMPTY,
+    scope: undoScopeOf(plan, { prefix: folder ?? EMPTY }, { areKeysReadable }),
     leased,
     flags: options,
     asJob: plan.asJob,
@@ -325,8 +330,7 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
     // A file of items may have any name, so the name counts only if the file has none.
     const isConfiguration = named === "env" || named === "yaml" || named === "toml";
     if (isConfiguration && !importer.hasBegun) throw notItems();
-    const writes = { ...written, isPrefixDenied: true };
-    throw withUndo(error, target(), importer.doubtful > 0 ? inDoubt(writes, plan) : writes);
+    throw withUndo(error, target(), importer.doubtful > 0 ? inDoubt(written, plan) : written);
   }
   if (!importer.hasBegun) throw new CommandError(emptyInputText(file));
   if (held > 0) {
@@ -353,10 +357,9 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
     );
   }
   context.stdout.write(`stored ${itemCountText(counter.items - held)}\n`);
-  await checkUndoKept(context, client, { plan, first: written.first });
-  const isPrefixDenied = written.count > 0 &&
-    await permissionError(client, { prefix: folder ?? EMPTY }) !== undefined;
-  printUndo(context, target(), { ...written, isPrefixDenied });
+  if (await checkUndoKept(context, client, { plan, first: written.first })) {
+    printUndo(context, target(), written);
+  }
 }
 
 /** A write without an answer may have come before the first acknowledged one, or may yet come. */

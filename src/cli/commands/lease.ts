@@ -19,6 +19,7 @@ import {
   timeoutOption,
   waitOption,
 } from "../io/options.ts";
+import { noteIfPartial } from "../io/partial.ts";
 import { table } from "../io/table.ts";
 import { withCompletionKind } from "../io/value_kind.ts";
 
@@ -108,6 +109,7 @@ function show(context: Context) {
       const client = await connect(context, options);
       const lease = await client.lease(id, { keys: options.keys === true });
       if (lease === null) throw missing(id);
+      if (lease.partial) noteIfPartial(context)();
       const { ttlMs, remainingMs, keys } = lease;
       const lines = [
         `${id} has ${remainingMs / 1000} s of ${ttlMs / 1000} s left`,

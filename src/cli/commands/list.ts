@@ -16,6 +16,7 @@ import {
   timeoutOption,
   wholeNumberParser,
 } from "../io/options.ts";
+import { noteIfPartial } from "../io/partial.ts";
 import { mayBeEmpty } from "../io/unset_values.ts";
 
 /** The help for the lines of `keva list --values` and `keva get --prefix`. */
@@ -81,6 +82,7 @@ export function listCommand(context: Context) {
         ...limit !== undefined && { limit },
         reverse,
         values,
+        onPartial: noteIfPartial(context),
         ...clientReadOptions(options),
       });
       await printItems(context, items, options);

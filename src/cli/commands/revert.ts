@@ -4,7 +4,7 @@ import { Option } from "@commander-js/extra-typings";
 import { limits, usageError } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
-import { permissionError } from "../history/permission.ts";
+import { checkReadable, checkWritable } from "../history/permission.ts";
 import {
   backupOption,
   exactOption,
@@ -16,7 +16,6 @@ import {
   selectionArgument,
 } from "../history/selection.ts";
 import { keyBase64Option, keyHexOption } from "../io/key_argument.ts";
-import { warn } from "../io/messages.ts";
 import {
   clientCommand,
   momentOption,
@@ -47,8 +46,8 @@ another lease now belongs to a running program, and is reverted only with
 
 Up to ${limits.revertKeysMax} keys and about ${
   limits.revertBytesMax / 2 ** 20
-} MiB are reverted at once. More are reverted in parts, which other clients
-can see. If that stops half way, the message has the command that continues it.
+} MiB are reverted at once. More are copied first, and then reverted in parts,
+which other clients can see. If that stops half way, the message has the command that continues it.
 
 With --backup, the earlier items come from a backup location, by default as of its newest state, or
 from one file, which takes no moment.
@@ -101,12 +100,13 @@ export function revertCommand(context: Context) {
       }
       const client = await connect(context, options);
       const { job, backup, conflicts, leased, to, from, clusterId, ageIdentity } = options;
-      // The node checks the keys of a job one by one.
-      const denied = job === undefined ? await permissionError(client, selection) : undefined;
-      if (denied && !dryRun) throw denied;
-      if (denied) warn(context, `the revert itself would be refused: ${denied.message}`);
       const target = { ...selection, flags: options, leased };
       const plan = await planUndo(context, client);
+      // The node checks the keys of a job one by one.
+      if (job === undefined) {
+        checkReadable(plan.permissions, selection);
+        checkWritable(context, plan.permissions, { selections: [selection], dryRun });
+      }
       await withScratch(context, undefined, async (scratch) => {
         const held = new HeldRevert(keepInScratch(scratch, context.ports.hash));
         const how = {
@@ -119,7 +119,6 @@ export function revertCommand(context: Context) {
           dryRun,
           yes,
           showsValues: showsValues(context, options),
-          isDenied: !!denied,
         };
         await (backup === undefined
           ? revertFromHistory(how, { to: to ?? 0, from, job })

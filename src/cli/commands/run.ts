@@ -15,6 +15,7 @@ import {
   timeoutOption,
   waitOption,
 } from "../io/options.ts";
+import { partialOption } from "../io/partial.ts";
 import { allKeysOption, checkPrefixGiven } from "../io/prefix_reach.ts";
 import { cannotRunError } from "../programs/cannot_run.ts";
 import { KeyEnvironment } from "../programs/key_environment.ts";
@@ -54,6 +55,7 @@ export function runCommand(context: Context) {
     .usage("[options] [prefix...] -- command...")
     .argument("[prefix...]", "a slash is added to a prefix that ends in a letter or digit")
     .addOption(allKeysOption())
+    .addOption(partialOption())
     .option("--restart", "restart COMMAND once for each batch of changes to its variables")
     .option("--one-at-a-time <name>", "like --restart, but in turn with the instances of this name")
     .option("--ready <line>", "a shell command that succeeds once COMMAND is ready")
@@ -144,6 +146,7 @@ export function runCommand(context: Context) {
       const ending = await supervisor.run(async (signal) => {
         const first = await connection.whenAvailable(signal, async () => {
           const reading = await environment.read(signal);
+          if (restart) await environment.checkWatchable(signal);
           await group?.checkAccess(signal);
           await (group ? registration?.checkAccess(signal) : registration?.begin(signal));
           return reading;

@@ -3,8 +3,6 @@
 import { Option } from "@commander-js/extra-typings";
 import { escapedValuePreview, printedKey, usageError } from "../../base/mod.ts";
 import type { WatchEvent } from "../../client/mod.ts";
-import { watchPermissionWarnings } from "../connect/watch_permission.ts";
-import { warn } from "../io/messages.ts";
 import type { Context } from "../context.ts";
 import { LastingConnection } from "../connect/lasting.ts";
 import { runUntilSignal } from "../io/interruption.ts";
@@ -17,6 +15,7 @@ import {
   timeoutOption,
   waitOption,
 } from "../io/options.ts";
+import { noteIfPartial } from "../io/partial.ts";
 import { batchesOf } from "../programs/batches.ts";
 import { SIGKILL_GRACE_SECONDS, WatchProgramRunner } from "../programs/event_program.ts";
 
@@ -91,14 +90,13 @@ export function watchCommand(context: Context) {
       await runUntilSignal(context, async (signal) => {
         const connection = await LastingConnection.open(context, options);
         const prefix = parsePrefix(text, options);
-        // The watch does not wait for this, because it would miss the changes meanwhile.
-        void watchPermissionWarnings(connection.client, { prefixes: [prefix], signal })
-          .then((warnings) => warnings.forEach((warning) => warn(context, warning)));
+        const onPartial = noteIfPartial(context);
         const watch = (signal: AbortSignal) =>
           connection.follow(signal, (following) =>
             connection.client.watch({
               prefix,
               initial,
+              onPartial,
               ...from !== undefined && { from },
               ...after !== undefined && { after },
               ...options.batch && { transactions: true },

@@ -19,6 +19,7 @@ import {
 } from "../../client/mod.ts";
 import { describeError } from "../error.ts";
 import { itemText } from "../history/difference_lines.ts";
+import { failIfPartial } from "../io/partial.ts";
 import type { Stored } from "./entry.ts";
 
 type Quotas = HistoryRoom["quotas"];
@@ -76,7 +77,8 @@ export async function compare(
   );
   let [unchanged, leased] = [0, 0];
   const range = prune ? {} : rangeOf(inOrder(changes));
-  const listed = client.list({ prefix, values: true, ...range });
+  const onPartial = prune ? failIfPartial(prefix) : undefined;
+  const listed = client.list({ prefix, values: true, onPartial, ...range });
   try {
     for await (const { key, value, contentType, lease, expiresMs } of range ? listed : []) {
       const name = latin1Text(key);

@@ -90,9 +90,9 @@ function collecting(prefix: Uint8Array, write: (entries: Entry[]) => Promise<voi
     },
     async finish() {
       if (entries.length > 0) return await write(entries);
-      // A program must not be left with an empty configuration because of a typo or a permission.
+      // A program must not be left with an empty configuration because of a typo.
       throw new CommandError(
-        `no key that you may read and watch begins with ${printedKey(prefix)}`,
+        `no key begins with ${printedKey(prefix)}`,
       );
     },
     abandon() {},

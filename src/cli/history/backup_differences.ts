@@ -20,6 +20,7 @@ import { type BackupItem, readBackupItems } from "../backup/backup_items.ts";
 import { momentText, type PlaceFlags, withBackup } from "../backup/backup_place.ts";
 import type { Context } from "../context.ts";
 import { printNotice } from "../io/messages.ts";
+import { checkReadable } from "./permission.ts";
 import type { Selection } from "./selection.ts";
 
 export type BackupComparison = Selection & Omit<PlaceFlags, "at"> & {
@@ -40,6 +41,8 @@ export async function compareWithBackup(
   options: BackupComparison,
 ): Promise<{ since: number; until: number | undefined; isPlace: boolean }> {
   const { key: only, prefix = only as Uint8Array, signal, visit } = options;
+  // A key that is hidden in the cluster would look deleted.
+  checkReadable(await client.permissions({ signal }), options);
   const itemsAtEnd = new Map<
     string,
     Pick<BackupItem, "revision" | "expiresMs"> & { digest: string }

@@ -15,8 +15,10 @@ import type { Context } from "../context.ts";
 import { describeError } from "../error.ts";
 import { ProgressCounter } from "../io/counter.ts";
 import { runInterruptibly } from "../io/interruption.ts";
-import { warn } from "../io/messages.ts";
+import { printNotice } from "../io/messages.ts";
+import { failIfPartial } from "../io/partial.ts";
 import { type BackupComparison, compareWithBackup } from "./backup_differences.ts";
+import { mayLoseRevision, saveRest } from "./rest_file.ts";
 import { hasEnded, RevertPreview } from "./revert_preview.ts";
 import {
   printUndo,
@@ -25,7 +27,7 @@ import {
   type Target,
   writesAt,
 } from "./undo_command.ts";
-import { checkUndoFits, type UndoPlan } from "./undo_plan.ts";
+import { checkUndoFits, type UndoPlan, undoScopeOf } from "./undo_plan.ts";
 
 type Reverting = Pick<RevertOptions, "conflicts"> & {
   readonly context: Context;
@@ -36,7 +38,6 @@ type Reverting = Pick<RevertOptions, "conflicts"> & {
   readonly dryRun: boolean;
   readonly yes: boolean;
   readonly showsValues: boolean;
-  readonly isDenied: boolean;
 };
 
 /** A revert that has been shown. `revision` is the one to which it goes back. */
@@ -58,45 +59,24 @@ export async function revertFromHistory(
   how: Reverting,
   { to, from, job }: { to: Moment; from: Moment | undefined; job: string | undefined },
 ): Promise<void> {
-  const { context, client, target, conflicts, held, plan } = how;
+  const { client, target, conflicts, held, dryRun } = how;
   // The node may have the item of a single key at a revision from before its history.
   const since = target.key && typeof to === "number" ? to : await client.revision({ at: to });
   const span = { ...target, since, until: await client.revision({ at: from }), job, conflicts };
   const preview = newPreview(how);
   for await (const one of differences(how, span)) {
-    await preview.add(one);
+    if (await preview.add(one) && !dryRun) await held.add(one);
     if (preview.conflict !== undefined) break;
   }
   const shown = { ...how, preview, span, revision: since };
   if (!hasWork(shown)) return;
-  let done: RevertAnswer | null = null;
-  if (preview.count <= limits.revertKeysMax) {
-    await ask(shown, { inParts: false });
-    // Only the node knows whether long values fit into one transaction.
-    done = await write(shown, (options) => client.revert({ ...span, ...options }), {
-      isAtomic: true,
-    });
-  }
-  const endangersSource = preview.cost.endangersSource(plan);
-  if (done === null && (endangersSource || preview.cost.overshoots)) {
-    const again = newPreview(how, 0);
-    for await (const one of differences(how, span)) if (await again.add(one)) await held.add(one);
-    checkConflict({ ...shown, preview: again });
-    if (endangersSource) {
-      warn(
-        context,
-        "the history may drop the earlier items during this revert, so do not interrupt it",
-      );
-    }
-    return await writeHeld({ ...shown, preview: again });
-  }
-  if (done === null) {
-    await ask(shown, { inParts: true });
-    done = await write(
-      shown,
-      (options) => client.revert({ ...span, ...options, inParts: true }),
-    ) as RevertAnswer;
-  }
+  if (preview.count > limits.revertKeysMax) return await writeHeld(shown);
+  await ask(shown, { inParts: false });
+  // Only the node knows whether long values fit into one transaction.
+  const done = await write(shown, (options) => client.revert({ ...span, ...options }), {
+    isAtomic: true,
+  });
+  if (done === null) return await writeHeld(shown);
   let missed = 0;
   if (done.reverted < preview.count) {
     missed = -preview.ended;
@@ -126,17 +106,18 @@ export async function revertFromBackup(
 
 function newPreview(
   { context, target: { leased }, conflicts, dryRun, showsValues }: Reverting,
-  shownMax = dryRun ? Infinity : SHOWN_KEYS_MAX,
 ): RevertPreview {
+  const shownMax = dryRun ? Infinity : SHOWN_KEYS_MAX;
   return new RevertPreview(context, { conflicts, leased, shownMax, showsValues });
 }
 
 /** The differences, with the present item in place of a later one that will be overwritten. */
 async function* differences(
-  { client, conflicts }: Reverting,
+  { client, conflicts, target: { prefix } }: Reverting,
   span: DiffOptions,
 ): AsyncGenerator<Difference> {
-  for await (const one of client.diff({ ...span, values: true })) {
+  const onPartial = prefix && failIfPartial(prefix);
+  for await (const one of client.diff({ ...span, values: true, onPartial })) {
     if (one.afterwards !== "changed" || conflicts !== "overwrite") yield one;
     else {
       // Unlike `get`, a list shows when an item has no content type.
@@ -158,7 +139,7 @@ function checkConflict(shown: Shown): void {
 
 /** Ends the preview, and returns whether anything is to be written. */
 function hasWork(shown: Shown): boolean {
-  const { context, preview, target, span, plan, revision, dryRun, isDenied } = shown;
+  const { context, preview, target, span, plan, revision, dryRun } = shown;
   const { count, all, skipped, isPartlyDone, cost } = preview;
   checkConflict(shown);
   preview.end();
@@ -172,8 +153,7 @@ function hasWork(shown: Shown): boolean {
   else if (isPartlyDone && all === 0) context.stdout.write(DONE_ALREADY);
   else {
     const hint = target.key && all === 0 ? " For a folder, add a slash." : "";
-    const among = isDenied ? " among the keys that you may read" : "";
-    context.stdout.write(`There is nothing to revert to revision ${revision}${among}.${hint}\n`);
+    context.stdout.write(`There is nothing to revert to revision ${revision}.${hint}\n`);
   }
   return false;
 }
@@ -194,9 +174,12 @@ async function ask(
 }
 
 async function writeHeld(shown: Shown): Promise<void> {
-  const { client, held, preview } = shown;
+  const { client, held, preview, target: { prefix } } = shown;
   await ask(shown, { inParts: held.needsParts });
-  const done = await write(shown, (options) => held.write(client, options)) as RevertAnswer;
+  const done = await write(
+    shown,
+    (options) => held.write(client, { ...options, prefix }),
+  ) as RevertAnswer;
   report(shown, { ...done, skipped: preview.skipped + (done.skipped ?? 0) }, done.kept);
 }
 
@@ -224,15 +207,12 @@ async function write(
     } catch (error) {
       const isNone = error instanceof KevaError && error.effect === "none" && reverted === 0;
       if (!isNone) printDoubtfulUndo();
+      const isConflict = error instanceof KevaError && error.code === "conditionFailed";
+      if (reverted > 0 && !isConflict) await keepSource(shown);
       if (!(error instanceof KevaError) || signal.aborted) throw error;
       if (error.code === "stepFailed" && isNone && isAtomic) return null;
-      if (reverted > 0 && await isSourceGone(shown)) {
-        throw new CommandError(
-          `${error.message}\nthe history no longer has revision ${shown.revision}, so any further keys need --backup`,
-        );
-      }
       throw new CommandError(
-        error.code === "conditionFailed"
+        isConflict
           ? `${error.message}\n${isNone ? "nothing was changed" : "some keys may be reverted"}; ${
             afterConflictText(shown)
           }`
@@ -242,12 +222,11 @@ async function write(
   }, { beforeExit: printDoubtfulUndo });
 }
 
-async function isSourceGone({ client, span, revision }: Shown): Promise<boolean> {
-  if (span.backup !== undefined) return false;
-  return await client.revision({ at: revision }).then(
-    () => false,
-    ({ code }) => code === "revisionCompacted",
-  );
+/** The copy in this process may be the last one. */
+async function keepSource(shown: Shown): Promise<void> {
+  const { context, client, held, span, target } = shown;
+  if (span.backup !== undefined || !await mayLoseRevision(client, shown)) return;
+  printNotice(context, await saveRest(context, held, target.flags));
 }
 
 function afterConflictText({ target, span }: Shown): string {
@@ -287,13 +266,15 @@ function report(
 }
 
 function undo(
-  { context, target, preview, span, plan: { asJob, revision: before } }: Shown,
+  { context, target, preview, plan }: Shown,
   { revisions, isInDoubt }: { revisions: readonly number[]; isInDoubt: boolean },
 ): void {
-  printUndo(context, { ...target, asJob, leased: preview.givesLease }, {
+  const { asJob, revision: before, limitBytes = Infinity } = plan;
+  if (preview.cost.historyBytes > limitBytes) return;
+  const scope = undoScopeOf(plan, target, { areKeysReadable: true });
+  printUndo(context, { ...target, asJob, scope, leased: preview.givesLease }, {
     ...writesAt(revisions),
     doubtfulAfter: isInDoubt ? before : undefined,
-    isPrefixDenied: span.job !== undefined,
   });
 }
 

@@ -7,6 +7,7 @@ import type { Context } from "../context.ts";
 import { type ConnectionFlags, connectionWords } from "../io/connection_flags.ts";
 import { isFolder } from "../io/prefix_reach.ts";
 import type { Selection } from "./selection.ts";
+import type { UndoScope } from "./undo_plan.ts";
 
 export type Target = Selection & {
   /** The flags with which this run has reached the cluster. */
@@ -16,6 +17,8 @@ export type Target = Selection & {
   /** The job with which the writes are marked. */
   readonly asJob?: string | undefined;
 };
+
+export type UndoTarget = Target & { readonly scope: UndoScope };
 
 export type RevertSpan = Pick<RevertOptions, "conflicts" | "job"> & Omit<PlaceFlags, "at"> & {
   /** Undefined for a backup that is one file. */
@@ -56,8 +59,6 @@ export type Writes = {
   readonly count: number;
   /** Set if a write had no answer: a revision from before all of them. */
   readonly doubtfulAfter?: number | undefined;
-  /** Whether the caller may lack a permission for other keys under the target's prefix. */
-  readonly isPrefixDenied?: boolean;
 };
 
 export function writesAt(revisions: readonly number[]): Writes {
@@ -65,27 +66,27 @@ export function writesAt(revisions: readonly number[]): Writes {
 }
 
 /** Says how to undo `writes`, on standard error, because scripts read standard output. */
-export function printUndo({ stderr }: Context, target: Target, writes: Writes): void {
-  if (mayHaveWritten(writes)) stderr.write(`${undoText(target, writes)}\n`);
+export function printUndo({ stderr }: Context, target: UndoTarget, writes: Writes): void {
+  if (hasUndo(target, writes)) stderr.write(`${undoText(target, writes)}\n`);
 }
 
 /** Adds to the error of a command how to undo the `writes` that it has made before. */
-export function withUndo(error: unknown, target: Target, writes: Writes): unknown {
-  if (error instanceof CommandError && mayHaveWritten(writes)) {
+export function withUndo(error: unknown, target: UndoTarget, writes: Writes): unknown {
+  if (error instanceof CommandError && hasUndo(target, writes)) {
     error.message += `\n${undoText(target, writes)}`;
   }
   return error;
 }
 
-function mayHaveWritten({ count, doubtfulAfter }: Writes): boolean {
-  return count > 0 || doubtfulAfter !== undefined;
+function hasUndo({ scope }: UndoTarget, { count, doubtfulAfter }: Writes): boolean {
+  return scope !== "none" && (count > 0 || doubtfulAfter !== undefined);
 }
 
-function undoText(target: Target, writes: Writes): string {
-  const { first, last, count, doubtfulAfter, isPrefixDenied } = writes;
+function undoText(target: UndoTarget, writes: Writes): string {
+  const { first, last, count, doubtfulAfter } = writes;
   const isOpenEnded = doubtfulAfter !== undefined;
   const isAlone = !isOpenEnded && count > last - first;
-  const job = isAlone && !isPrefixDenied ? undefined : target.asJob;
+  const job = isAlone && target.scope === "selection" ? undefined : target.asJob;
   const command = revertCommandText(target, {
     since: doubtfulAfter ?? first - 1,
     until: isOpenEnded ? undefined : last,

@@ -16,7 +16,7 @@ type Options = {
   readonly signal: AbortSignal;
 };
 
-/** False if no deletion is found, because a lost permission also makes a prefix look empty. */
+/** False if no deletion is found, because the history is too short to tell. */
 export async function wasLastKeyDeletedAlone(
   client: KevaClient,
   { prefix, isOwn, since, revision, signal }: Options,

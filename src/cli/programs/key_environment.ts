@@ -10,10 +10,10 @@ import {
   sleep,
   unlessAborted,
 } from "../../base/mod.ts";
-import { type KevaClient, KevaError } from "../../client/mod.ts";
-import { watchPermissionWarnings } from "../connect/watch_permission.ts";
+import { coversPrefix, type KevaClient, KevaError, overlapsPrefix } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { warn } from "../io/messages.ts";
+import { allKeysText, failUnlessAccepted, forbidden } from "../io/partial.ts";
 import { BATCH_MS_MAX, batchesOf, QUIET_MS } from "./batches.ts";
 import { wasLastKeyDeletedAlone } from "./emptied_prefix.ts";
 import {
@@ -43,6 +43,7 @@ type ReadOptions = { readonly revision: number; readonly signal: AbortSignal };
 export type KeyEnvironmentOptions = VariableOptions & {
   readonly client: KevaClient;
   readonly prefixes: readonly Uint8Array[];
+  readonly partial?: true | undefined;
   /** Whether `keva run` itself writes this key, which then is no variable. */
   readonly isOwn: (key: Uint8Array) => boolean;
 };
@@ -80,6 +81,16 @@ export class KeyEnvironment {
       if (error instanceof CommandError) this.#revision = revision;
       throw error;
     }
+  }
+
+  /** The watch begins only after the program has started, which is too late for a refusal. */
+  async checkWatchable(signal: AbortSignal): Promise<void> {
+    const { client, prefixes, partial } = this.#options;
+    const { watch } = await client.permissions({ signal });
+    const denied = prefixes.find((prefix) =>
+      !(partial ? overlapsPrefix : coversPrefix)(watch, prefix)
+    );
+    if (denied) throw forbidden(`you may not watch ${allKeysText(denied)}, which restarts need`);
   }
 
   /** Like `read`, but if keys were written since the last one, it waits for a pause. */
@@ -135,15 +146,15 @@ export class KeyEnvironment {
       if (await this.#isPlainDeletion(at, options)) continue;
       all[at] = this.#working[at] as PrefixItems;
       kept.push(
-        `all keys under ${printedKey(prefix)} are gone or may not be read, so the program keeps ` +
+        `all keys under ${printedKey(prefix)} are gone, so the program keeps ` +
           "their variables; restore them all at once with keva revert, or start keva run again " +
           "to drop them",
       );
     }
     const empty = all.filter(({ items }) => items.length === 0)
-      .map(({ prefix }) => `no key that you may read begins with ${printedKey(prefix)}`);
+      .map(({ prefix }) => `no key begins with ${printedKey(prefix)}`);
     if (all.length > 0 && empty.length === all.length) {
-      throw new CommandError(`${empty.join("\n")}; check the prefix and the token`);
+      throw new CommandError(`${empty.join("\n")}; check the prefix`);
     }
     const { variables, warnings } = keyVariables(all, this.#options);
     this.#warnOnce([...kept, ...empty, ...warnings]);
@@ -197,7 +208,8 @@ export class KeyEnvironment {
     const { client, isOwn } = this.#options;
     const items = [];
     let bytes = 0;
-    for await (const item of client.list({ prefix, values: true, ...options })) {
+    const onPartial = failUnlessAccepted(prefix, this.#options);
+    for await (const item of client.list({ prefix, values: true, onPartial, ...options })) {
       const { key, value = EMPTY, contentType, lease, revision } = item;
       // A program that takes a lock under its prefix would otherwise restart itself.
       if (!isOwn(key) && !isLockKey(key, lease)) items.push({ key, value, contentType, revision });
@@ -213,14 +225,18 @@ export class KeyEnvironment {
   async #untilBatchEnds(current: Reading, signal: AbortSignal): Promise<void> {
     const { client, prefixes, isOwn: ignores } = this.#options;
     const { clock } = this.#context.ports;
-    for (const text of await watchPermissionWarnings(client, { prefixes, signal })) {
-      warn(this.#context, text);
-    }
     const onInterrupted = ({ message }: Error) =>
       warn(this.#context, `changes cannot be seen until a node answers again: ${message}`);
     const options = { from: this.#revision + 1, transactions: true, onInterrupted };
     const watch = (signal: AbortSignal) =>
-      prefixes.map((prefix) => client.watch({ ...options, prefix, signal }));
+      prefixes.map((prefix) =>
+        client.watch({
+          ...options,
+          prefix,
+          signal,
+          onPartial: failUnlessAccepted(prefix, this.#options),
+        })
+      );
     for await (const { first } of batchesOf(watch, { clock, signal, ignores })) {
       if ("key" in first && current.revision === this.#revision) {
         current.revision = first.revision - 1;

@@ -62,6 +62,8 @@ type Planning = Comparison & {
 
 /** What a key takes in a command besides its bytes, with the longest content type. */
 const OVERHEAD_BYTES = 300;
+/** A written value is in the log and in a value file, and cleaning may copy it. */
+const DISK_COPIES = 3;
 /** A revert in parts ends a part after so many keys, also if few of them are written. */
 const EXAMINED_KEYS_MAX = 10_000;
 
@@ -116,9 +118,10 @@ export async function planRevert(
     (sum, { key }) => sum + historyBytesOf(key, planning.state.find(key)?.length),
     0,
   );
-  if (
-    next && wanted.length > 0 && planning.state.history.wouldDrop(earlier.revision, historyBytes)
-  ) return err(DROPS_SOURCE);
+  const { history } = planning.state;
+  const dropsSource = history.wouldDrop(earlier.revision, historyBytes) ||
+    DISK_COPIES * bytes > history.allowance.spareDiskBytes;
+  if (next && wanted.length > 0 && dropsSource) return err(DROPS_SOURCE);
   const loaded: Item[] = [];
   for await (const part of earlier.loadParts(wanted.flatMap(({ before }) => before ?? []))) {
     if (part === null) return null;
@@ -235,7 +238,7 @@ const TOO_LARGE = refusal(
 
 const DROPS_SOURCE = refusal(
   "stepFailed",
-  "This part would push the values for the later ones out of storage.history_bytes; " +
+  "This part would push the values for the later ones out of the history; " +
     'go on with "keva revert" of 0.4.0 or later, which copies them first.',
 );
 

@@ -8,12 +8,12 @@ import type {
   FolderListOptions,
   HistoryOptions,
   KevaClient,
+  KeyPermissions,
   Listed,
   ListEntry,
   ListOptions,
   PastChange,
 } from "../../client/mod.ts";
-import type { KeyPermissions } from "./permissions.ts";
 
 /** How often the key views poll. A tab that has a watch open shows changes sooner. */
 export const KEY_POLL_INTERVAL_MS = 5_000;

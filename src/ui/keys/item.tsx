@@ -3,11 +3,10 @@
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { bytesText, EMPTY, printedKey } from "../../base/mod.ts";
-import type { KevaClient, KevaError, Listed } from "../../client/mod.ts";
+import { coversKey, type KevaClient, type KevaError, type Listed } from "../../client/mod.ts";
 import { countText } from "../common/format.ts";
 import { keyText, parseKeyInput } from "../common/key_text.ts";
 import { Card, DefinitionList, ErrorNotice, Notice, useFocus } from "../common/parts.tsx";
-import { coversKey } from "../common/permissions.ts";
 import { asKevaError, usePoll } from "../common/poll.ts";
 import { linkTo, navigateInPlace, type Route } from "../common/route.ts";
 import { Editor } from "./editor.tsx";

@@ -3,10 +3,9 @@
 import type { VNode } from "preact";
 import { useEffect } from "preact/hooks";
 import { bytesText, escapedValuePreview, fromUtf8, printedKey } from "../../base/mod.ts";
-import type { ListEntry } from "../../client/mod.ts";
+import { coversPrefix, type ListEntry, overlapsPrefix } from "../../client/mod.ts";
 import { keyTextWithin, parseKeyInput } from "../common/key_text.ts";
 import { Card, ErrorNotice } from "../common/parts.tsx";
-import { coversPrefix, overlapsPrefix } from "../common/permissions.ts";
 import { usePoll } from "../common/poll.ts";
 import { linkToKey, navigate, navigateInPlace, type Route } from "../common/route.ts";
 import { Search } from "../common/search.tsx";

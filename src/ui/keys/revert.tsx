@@ -39,7 +39,7 @@ export function Revert({ reader, route, prefix, onWrite, onClose }: Props): VNod
   // A failed attempt may have written at unknown revisions, which an undo would leave out.
   const hasUnknownWrites = useRef(false);
   const isRunning = progress !== undefined;
-  const isUnsafe = inParts && plan?.endangersSource === true;
+  const isRefused = plan?.isTooLargeToCopy === true;
   const isDisabled = isRunning || reader.isPaused || reader.consistency === "stale";
   useEffect(() => {
     if (asked === undefined) return;
@@ -99,20 +99,19 @@ export function Revert({ reader, route, prefix, onWrite, onClose }: Props): VNod
       {typeof failure === "string"
         ? <Notice tone="bad">{failure}</Notice>
         : failure && <ErrorNotice error={failure} />}
-      {isUnsafe && (
+      {isRefused && (
         <Notice tone="bad">
-          The history has too little room, so the first parts of this revert could push out the
-          values for the others. Run <code>keva revert</code>{" "}
-          instead, which copies all values first.
+          The earlier items are too large for this page to copy before it begins. Run{" "}
+          <code>keva revert</code> instead.
         </Notice>
       )}
-      {inParts && !isUnsafe && (
+      {inParts && !isRefused && (
         <Notice tone="warning">
           This is too much for one transaction. Clients will see the states between the parts. Stay
           on this page until all are done.
         </Notice>
       )}
-      {plan && plan.changed.count > 0 && !isUnsafe && (
+      {plan && plan.changed.count > 0 && !isRefused && (
         <div class="actions">
           <button type="button" class="danger" disabled={isDisabled} onClick={() => run(plan)}>
             Revert {pluralText(plan.changed.count, "key")}

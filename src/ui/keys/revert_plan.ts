@@ -41,8 +41,8 @@ export type RevertPlan = {
   };
   readonly changed: KeyGroup;
   readonly kept: KeyGroup;
-  /** Whether the history could drop the earlier items half way, and they are too large to copy. */
-  readonly endangersSource: boolean;
+  /** Whether the earlier items are too large for the copy that a revert in parts begins with. */
+  readonly isTooLargeToCopy: boolean;
 };
 
 /** Returns a sentence if the form is filled in wrongly. Other failures are thrown. */
@@ -82,7 +82,7 @@ export async function readRevertPlan(
     request,
     changed,
     kept,
-    endangersSource: !cost.fitsMemory && cost.endangersSource(room ?? {}),
+    isTooLargeToCopy: !cost.fitsMemory,
   };
 }
 

@@ -145,7 +145,7 @@ test("export spares other files, and replaces none with an empty configuration",
   const { exit, stderr } = await t.keva("export b/ --format toml --file @/f");
   assert.deepEqual([exit, stderr], [
     1,
-    "keva: no key that you may read and watch begins with b/\n",
+    "keva: no key begins with b/\n",
   ]);
   assert.deepEqual(nativeDisk().list(t.folder), ["f", "f.new"]);
   assert.equal(await Deno.readTextFile(`${t.folder}/f`), "l = [1, 3, 4]\n");

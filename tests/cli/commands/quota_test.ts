@@ -108,7 +108,7 @@ Deno.test("usage shows what it can get, and names what is left out", async () =>
   const status = Response.json(clusterOf({ n2: { pools: [bodies, unused] }, n3: null }));
   const cluster = fakeCluster(status, problem(404, { code: "routeUnknown", detail: "No route." }));
   const { exit, stdout, stderr } = await keva(["usage"], { cluster });
-  assert.equal(exit, 0);
+  assert.equal(exit, 1);
   assert.match(
     stdout,
     /^NODE .*\nn2 +bodies +4 KiB +8 KiB +0 +7 +\\\S+: 2 KiB, the address 10.0.0.9: 1 KiB, 2 more\n$/,

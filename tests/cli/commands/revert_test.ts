@@ -1,7 +1,7 @@
 /** `keva history`, `diff` and `revert`, and the commands that print how to undo them. */
 
 import assert from "node:assert/strict";
-import { concat, utf8 } from "../../../src/base/mod.ts";
+import { concat, quotaBytesOf, utf8 } from "../../../src/base/mod.ts";
 import { run } from "../../../src/cli/mod.ts";
 import type { Fetch, KevaClient } from "../../../src/mod.ts";
 import { clientOf, textOf } from "../../client/real_client.ts";
@@ -125,26 +125,6 @@ Deno.test("revert asks, and fails if a key changes before the answer", () =>
     assert.equal(await itemsOf(client), "app/a=3");
   }));
 
-Deno.test("a lacking permission is told before the question, and by dry runs", () =>
-  withKeva(async (keva, client) => {
-    const { revision } = await client.put("app/a", "1");
-    const later = await client.put("app/a", "2");
-    const intercept = (url: string) =>
-      url.includes("/revert") ? problem(403, "forbidden", "ann may not write app/.") : undefined;
-    const line = `revert app/ --to ${revision}`;
-    const refused = await keva(line, { intercept, answer: () => assert.fail("it has asked") });
-    assert.deepEqual([refused.exit > 0, refused.stdout], [true, ""]);
-    const stdin = '{"key":"app/a","value":"3"}';
-    for (const command of [line, "delete --prefix app/", "import"]) {
-      const dry = `${command} --dry-run`;
-      const { exit, stdout, stderr } = await keva(dry, { intercept, stdin });
-      assert.deepEqual([exit, stdout.startsWith("- app/a")], [0, true]);
-      assert.match(stderr, /warning: .*ann may not write app\//);
-      assert.doesNotMatch((await keva(dry, { stdin })).stderr, /warning/);
-    }
-    assert.equal((await client.get("app/a"))?.revision, later.revision);
-  }));
-
 Deno.test("a revert does not call an ended lease that of a running program", () =>
   withKeva(async (keva, client) => {
     const { revision } = await client.put("a", "permanent");
@@ -238,21 +218,36 @@ Deno.test("a revert fails if an item that it has shown ends before the answer", 
     assert.equal(exit, 1);
   }));
 
+/** Stores 70 keys, which take two transactions of a revert, and deletes them. Returns the undo. */
+async function deleteMany(keva: Keva, client: KevaClient): Promise<string> {
+  const then = Array.from(
+    { length: 70 },
+    (_, at) => ({ op: "put", key: `app/${at}`, value: "old" } as const),
+  );
+  await client.txn({ then });
+  return commandIn(await keva("delete --prefix app/"));
+}
+
+async function countOf(client: KevaClient): Promise<number> {
+  return (await itemsOf(client)).match(/=old/g)?.length ?? 0;
+}
+
+function failingSecondPart(): (url: string) => Response | undefined {
+  let parts = 0;
+  return (url) => url.includes("/txn") && ++parts > 1 ? problem(418, "teapot") : undefined;
+}
+
 Deno.test("a revert in parts says so, and can be continued after a failure", () =>
   withLimits({ revertKeysMax: 2 }, () =>
     withKeva(async (keva, client) => {
-      for (const key of "abcde") await client.put(`app/${key}`, key);
-      const undo = commandIn(await keva("delete --prefix app/"));
-      const intercept = (url: string) =>
-        url.includes("revert") && url.includes("after64")
-          ? new Response("", { status: 418 })
-          : undefined;
-      const stopped = await keva(`${undo} --yes`, { intercept });
-      assert.match(stopped.stdout, /Revert 5 keys .* in several transactions/);
-      assert.deepEqual([stopped.exit, await itemsOf(client)], [1, "app/a=a app/b=b"]);
+      const undo = await deleteMany(keva, client);
+      const stopped = await keva(`${undo} --yes`, { intercept: failingSecondPart() });
+      assert.match(stopped.stdout, /Revert 70 keys .* in several transactions/);
+      assert.doesNotMatch(stopped.stderr, /keva import/);
+      assert.deepEqual([stopped.exit, await countOf(client)], [1, 64]);
       const rest = await keva(`${commandIn(stopped)} --yes`);
-      assert.match(rest.stdout, /Reverted 3 keys at revision \d+, in 2 transactions/);
-      assert.equal(await itemsOf(client), "app/a=a app/b=b app/c=c app/d=d app/e=e");
+      assert.match(rest.stdout, /Reverted 6 keys at revision \d+\./);
+      assert.equal(await countOf(client), 70);
     })));
 
 Deno.test("a revert in parts does not begin if a later change is in its way", () =>
@@ -401,10 +396,8 @@ Deno.test("the printed undo works on a node that does not know conflicts, if the
 Deno.test("a revert in parts shows its progress on a terminal", () =>
   withLimits({ revertKeysMax: 2 }, () =>
     withKeva(async (keva, client) => {
-      for (const key of "abc") await client.put(`app/${key}`, key);
-      const undo = commandIn(await keva("delete --prefix app/"));
-      const { stderr } = await keva(undo, { answer: () => "y" });
-      assert.match(stderr, /reverted 2 items\r.*\[Kto undo /s);
+      const { stderr } = await keva(await deleteMany(keva, client), { answer: () => "y" });
+      assert.match(stderr, /reverted 64 items\r.*\[Kto undo /s);
     })));
 
 Deno.test("a revert that overwrites is not sent again after its answer was lost", () =>
@@ -529,48 +522,48 @@ Deno.test("diff and revert take a prefix from a backup, and leave running progra
     }
   }));
 
-Deno.test("with a small history, commands warn, and a revert completes without the history", () =>
+Deno.test("with a small history, commands warn and print no undo that would fail", () =>
+  withKeva(async (keva, client) => {
+    const intercept = (url: string) =>
+      url.includes("/room")
+        ? Response.json({ oldestRevision: 0, limitBytes: 300, freeBytes: 0 })
+        : undefined;
+    for (const key of "abc") await client.put(`app/${key}`, "old");
+    const warning = /only a backup .* storage.history_bytes\n$/;
+    assert.equal((await keva("delete --raw-prefix app/a --dry-run", { intercept })).stderr, "");
+    for (
+      const line of ["delete --prefix app/ --dry-run", "import --dry-run", "delete --prefix app/"]
+    ) {
+      assert.match((await keva(line, { intercept, stdin: linesOf("abc") })).stderr, warning);
+    }
+  }));
+
+Deno.test("a revert in parts needs no history once it has begun, and waits for a full disk", () =>
   withLimits({ revertKeysMax: 2 }, () =>
     withKeva(async (keva, client) => {
-      let hasWritten = false;
-      const intercept = (url: string) => {
-        if (url.includes("/room")) {
-          return Response.json({ oldestRevision: 0, limitBytes: 300, freeBytes: 0 });
-        }
-        if (hasWritten && url.includes("/history")) {
-          return problem(410, "revisionCompacted");
-        }
-        hasWritten ||= url.includes("in_parts");
-        return undefined;
-      };
-      for (const key of "abc") await client.put(`app/${key}`, "old");
-      const warning = /only a backup .* storage.history_bytes/;
-      assert.doesNotMatch(
-        (await keva("delete --raw-prefix app/a --dry-run", { intercept })).stderr,
-        warning,
-      );
-      for (const line of ["delete --prefix app/ --dry-run", "import --dry-run"]) {
-        assert.match((await keva(line, { intercept, stdin: linesOf("abc") })).stderr, warning);
-      }
-      await keva(`${commandIn(await keva("delete --prefix app/"))} --yes`, { intercept });
-      assert.equal(await itemsOf(client), "app/a=old app/b=old app/c=old");
+      const undo = await deleteMany(keva, client);
+      let writes = 0;
+      const intercept = (url: string) =>
+        /txn|revert/.test(url) && ++writes === 2
+          ? problem(507, "diskFull")
+          : writes > 1 && url.includes("/history")
+          ? problem(410, "revisionCompacted")
+          : undefined;
+      await keva(`${undo} --yes`, { intercept });
+      assert.equal(await countOf(client), 70);
     })));
 
-Deno.test("a revert in parts does not rely on a history that its own writes would push off the disk", () =>
+Deno.test("a revert in parts does not begin if its result exceeds a quota", () =>
   withLimits({ revertKeysMax: 2 }, () =>
     withKeva(async (keva, client) => {
-      let refusals = 1;
-      const intercept = (url: string) =>
-        url.includes("/room")
-          ? Response.json({ diskBytes: 500 })
-          : url.includes("in_parts")
-          ? problem(410, "revisionCompacted")
-          : url.includes("/txn") && refusals-- > 0
-          ? problem(507, "diskFull")
-          : undefined;
-      for (const key of "abc") await client.put(`app/${key}`, "old");
-      await keva(`${commandIn(await keva("delete --prefix app/"))} --yes`, { intercept });
-      assert.equal(await itemsOf(client), "app/a=old app/b=old app/c=old");
+      const undo = await deleteMany(keva, client);
+      const usedBytes = 70 * quotaBytesOf(utf8("app/10"), { bytes: 3, contentType: "" });
+      await client.setQuota("app/", Math.floor(0.95 * usedBytes));
+      assert.match(
+        (await keva(`${undo} --yes`)).stderr,
+        /exceeds a quota .*\n.*nothing was changed/,
+      );
+      assert.equal(await countOf(client), 0);
     })));
 
 Deno.test("a revert in parts completes if its result fits the quota", () =>
@@ -676,17 +669,18 @@ Deno.test("an empty diff of one key mentions --prefix", () =>
     assert.match((await keva("diff app --since 1h")).stderr, /add --prefix/);
   }));
 
-Deno.test("a revert that has lost its source prints no command that needs it", () =>
+Deno.test("a revert that stops half way saves the rest if the history has lost it", () =>
   withLimits({ revertKeysMax: 2 }, () =>
     withKeva(async (keva, client) => {
-      for (const key of "abc") await client.put(`app/${key}`, "old");
-      let parts = 0;
+      const [undo, disk, fail] = [
+        await deleteMany(keva, client),
+        new SimDisk(),
+        failingSecondPart(),
+      ];
       const intercept = (url: string) =>
-        (parts += Number(url.includes("in_parts"))) > 1
-          ? problem(410, "revisionCompacted")
-          : undefined;
-      const { stderr } = await keva(`${commandIn(await keva("delete --prefix app/"))} --yes`, {
-        intercept,
-      });
-      assert.match(stderr, /further keys need --backup\n$/);
+        url.includes("/room") ? Response.json({ oldestRevision: 1e9 }) : fail(url);
+      const { exit, stderr } = await keva(`${undo} --yes`, { intercept, disk });
+      assert.deepEqual([exit, await countOf(client)], [1, 64]);
+      await keva(/keva (import \S+)/.exec(stderr)?.[1] ?? assert.fail(stderr), { disk });
+      assert.equal(await countOf(client), 70);
     })));

@@ -76,7 +76,7 @@ Deno.test(
 );
 
 Deno.test(
-  "a token that may read but not watch is told so",
+  "a token that may read but not watch cannot follow changes",
   LENIENT,
   () =>
     withSite(async (site) => {
@@ -92,12 +92,11 @@ Deno.test(
       const env = { KEVA_ENDPOINTS: endpoint, KEVA_CACERT: caFile, KEVA_TOKEN_FILE: tokenFile };
       for (const line of ["run app/ --restart -- x", "watch app/"]) {
         const command = start(line, { ...overrides, env });
-        await command.says("changes under app/ cannot be seen");
-        command.raise("SIGTERM");
-        await command.exit;
+        assert.deepEqual([await command.exit, command.stdout()], [1, ""]);
+        assert.match(command.stderr(), /watch/);
       }
       await using client = new KevaClient({ endpoints: [endpoint], caFile, tokenFile });
-      await assert.rejects(client.live("app/"), /may read app\/, but not watch/);
+      await assert.rejects(client.live("app/"), /watch/);
       await assert.rejects(client.live({ key: "app/A" }), { code: "forbidden" });
       await admin(site, "policy add p,a,app/,watch");
       const live = await client.live("app/", { onError: () => {} });
@@ -108,7 +107,7 @@ Deno.test(
 );
 
 Deno.test(
-  "a lost permission does not count as the deletion of an override",
+  "a program runs only with prefixes that it may see as a whole, or with --partial",
   LENIENT,
   () =>
     withSite(async (site) => {
@@ -118,13 +117,19 @@ Deno.test(
       await admin(site, "put app/A shared", "put own/A mine");
       const [KEVA_CACERT, KEVA_TOKEN_FILE] = [`${directory}/own.pem`, `${directory}/a.token`];
       const env = { KEVA_ENDPOINTS: endpoint, KEVA_CACERT, KEVA_TOKEN_FILE };
+      await admin(site, "policy add p,a,all/part/,read", "put all/part/B 1", "put all/A hidden");
+      for (const line of ["run app/ all/ -- x", "run app/ none/ --partial -- x"]) {
+        const refused = start(line, { ...overrides, env });
+        assert.deepEqual([await refused.exit, refused.stdout()], [1, ""], line);
+      }
+      const accepted = start("run app/ all/ --partial -- x", { ...overrides, env });
+      await accepted.says("started shared");
+      accepted.raise("SIGTERM");
+      await accepted.exit;
       const command = start("run app/ own/ --restart -- x", { ...overrides, env });
       await command.says("started mine");
       await admin(site, "policy remove p,a,own/,read", "put app/B 1");
-      await command.says("stopped\nstarted ");
-      assert.equal(command.stdout(), "started mine\nstopped\nstarted mine\n");
-      command.raise("SIGTERM");
-      await command.exit;
+      assert.deepEqual([await command.exit, command.stdout()], [1, "started mine\nstopped\n"]);
     }),
 );
 
@@ -295,7 +300,8 @@ Deno.test(
       assert.equal(await listed("app/"), 1);
       await admin(site, "token create c --prefix app --prefix new/ --out ./token");
       await until("the new token", () => client.get("new/").then(() => true, () => false));
-      assert.deepEqual([await listed("app/"), await listed("never-visible/"), warnings], [1, 0, 1]);
+      assert.deepEqual([await listed("app/"), warnings], [1, 1]);
+      await assert.rejects(listed("never-visible/"), { code: "forbidden" });
       await watch.says("put apple x");
       assert.match(watch.stdout(), /reset/);
 

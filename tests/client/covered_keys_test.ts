@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../src/base/mod.ts";
-import { coversKey, coversPrefix, overlapsPrefix } from "../../src/ui/common/permissions.ts";
+import { coversKey, coversPrefix, overlapsPrefix } from "../../src/client/mod.ts";
 
 Deno.test("a prefix is covered only by ranges without a hole", () => {
   // All of a*, b* without bb*, the key d, and everything from x on.

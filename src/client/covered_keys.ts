@@ -1,7 +1,7 @@
-/** What the visitor may do, so that the page offers nothing else. The node checks it all the same. */
+/** Whether the permissions that a node reports for a caller cover a key or a prefix. */
 
-import { hex, prefixEnd, successor } from "../../base/mod.ts";
-import type { OwnPermissions } from "../../wire/mod.ts";
+import { hex, prefixEnd, successor } from "../base/mod.ts";
+import type { OwnPermissions } from "../wire/mod.ts";
 
 export type KeyPermissions = Pick<OwnPermissions, "read" | "write" | "watch">;
 type Ranges = KeyPermissions["read"];
