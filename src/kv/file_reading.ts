@@ -16,6 +16,8 @@ type Pause = (readBytes: number) => Promise<boolean>;
 type Finding = Unreadable | null | undefined;
 
 const PIECE_ITEMS_MAX = 512;
+/** How many items a piece looks at, including those that it leaves out. */
+const PIECE_SEEN_MAX = 8 * PIECE_ITEMS_MAX;
 /** A value that needs a separate read counts as this many more bytes, so that a piece has few. */
 const SCATTERED_READ_BYTES = 32 * 1024;
 
@@ -27,6 +29,16 @@ export function cleanFile(state: KvState, file: number, pause: Pause): Promise<F
 
 export function checkFile(state: KvState, file: number, pause: Pause): Promise<Finding> {
   return readLiveValues(state, file, { purpose: "check", pause, use: () => {} });
+}
+
+/** Like {@link checkFile}, for the values that were written from revision `first` to `last`. */
+export function checkWritten(
+  state: KvState,
+  file: number,
+  { first, last, pause }: { readonly first: number; readonly last: number; readonly pause: Pause },
+): Promise<Finding> {
+  const isWanted = ({ revision }: StoredItem) => first <= revision && revision <= last;
+  return readLiveValues(state, file, { purpose: "check", pause, isWanted, use: () => {} });
 }
 
 /**
@@ -99,9 +111,10 @@ class FileRanges {
 async function readLiveValues(
   state: KvState,
   file: number,
-  { purpose, pause, use }: {
+  { purpose, pause, isWanted = () => true, use }: {
     readonly purpose: ReadPurpose;
     readonly pause: Pause;
+    readonly isWanted?: (stored: StoredItem) => boolean;
     readonly use: (stored: StoredItem, value: Uint8Array) => void;
   },
 ): Promise<Finding> {
@@ -110,10 +123,12 @@ async function readLiveValues(
   for (let isDone = false, bytes = 0; !isDone;) {
     if (!await pause(bytes)) return undefined;
     const piece: StoredItem[] = [];
-    for (bytes = 0; !isFull(piece.length, bytes);) {
+    bytes = 0;
+    for (let seen = 0; seen < PIECE_SEEN_MAX && !isFull(piece.length, bytes); seen++) {
       const { done = false, value: stored } = items.next();
       isDone = done;
       if (done || stored === null) break;
+      if (!isWanted(stored)) continue;
       piece.push(stored);
       bytes += stored.length;
     }

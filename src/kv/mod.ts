@@ -76,7 +76,7 @@ export {
   splitAuthor,
 } from "./history/jobs.ts";
 export { ERASURE } from "./erasure.ts";
-export { checkFile, checkHistory, cleanFile } from "./file_reading.ts";
+export { checkFile, checkHistory, checkWritten, cleanFile } from "./file_reading.ts";
 export { withValue } from "./items/items.ts";
 export { imageBlocks, imageBlockSizes } from "./snapshot/image.ts";
 export {

@@ -168,6 +168,8 @@ export interface Wal {
   read(from: Index, terms: readonly Term[], purpose: ReadPurpose): Result<Entry[], StorageError>;
   /** Looks for a durable entry, also before the snapshot. Unlike `read`, it gives up early. */
   find(index: Index, term: Term): Entry | undefined;
+  /** The lowest index for which `find` may succeed. It reads from the disk. */
+  firstIndex(): Index;
   /** Like `find`, but also returns some following entries, as far as `termAt` names their terms. */
   readSome(from: Index, termAt: (index: Index) => Term | undefined): Entry[];
   /** The term of the committed entry at `index`, if the log leads from there to its snapshot. */

@@ -15,6 +15,7 @@ import { describeStorageError, type StorageError } from "../../storage/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { ClusterRoom } from "../space/cluster_room.ts";
 import type { DiskSpace } from "../space/space.ts";
+import { secureLoggedValues } from "./logged_values.ts";
 import {
   type Deletion,
   holderOfLog,
@@ -210,6 +211,7 @@ export class LogRetention {
 
   async #delete(index: Index): Promise<Result<void, StorageError>> {
     const { directory, isStopped } = this.#context;
+    if (!await secureLoggedValues(this.#context, index)) return ok();
     // Once this node has stopped, another process may own the data directory, so nothing is
     // deleted.
     if (isStopped() || !directory.checkPlace()) return ok();

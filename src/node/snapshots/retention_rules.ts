@@ -13,6 +13,8 @@
  *    must first delete a damaged file does not wait.
  * 4. **Lagging followers** usually make `plan.ts` postpone the next snapshot, so the log stays.
  *    When space is short, they can only delay the deletion by up to five seconds.
+ * 5. **The values of a sole voter** have their only other copy in the log. So they are reread, and
+ *    repaired from the log, just before it is deleted (`logged_values.ts`).
  *
  * `retention.ts` applies these rules, and nothing else deletes the log.
  */

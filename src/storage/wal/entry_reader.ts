@@ -126,6 +126,16 @@ export class EntryReader {
     return undefined;
   }
 
+  /** The index of the oldest entry on disk, or 0 if that cannot be told. */
+  firstIndex(): Index {
+    for (const span of spansOf(this.#options.segments, 1).take(FIND_SPANS_MAX)) {
+      const { entries: [first], fault } = this.#load(span);
+      if (fault !== undefined) break;
+      if (first !== undefined) return first.index;
+    }
+    return 0;
+  }
+
   clearCache(): void {
     this.#cached = undefined;
   }

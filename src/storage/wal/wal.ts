@@ -164,6 +164,10 @@ export class SegmentedWal implements Wal {
     return this.#reader.find(index, term);
   }
 
+  firstIndex(): Index {
+    return this.#reader.firstIndex();
+  }
+
   readSome(from: Index, termAt: (index: Index) => Term | undefined): Entry[] {
     return this.#reader.readSpan(from, termAt);
   }

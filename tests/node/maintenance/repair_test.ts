@@ -414,6 +414,25 @@ Deno.test("a single node takes a value from the log before its newest checkpoint
   assert.equal(await read(cluster, "n1", "k3"), textOf("k3"));
 });
 
+for (const name of ["flip", "remove"]) {
+  Deno.test(`a single node repairs a value before it deletes the log that has it: ${name}`, async () => {
+    const cluster = await withData({ nodes: 1, snapshotEntries: 1_000 });
+    const { parts: { snapshots, directory: { wal } }, state } = cluster.node("n1");
+    const { revision } = placeOf(cluster, "n1", "k3");
+    assert.ok(await cluster.wait(snapshots.renew(state.applied)));
+    damage(cluster, "n1", "k3", HARMS[name]);
+    for (let round = 0; wal.firstIndex() <= revision; round++) {
+      assert.ok(round < 5, "the log is deleted before the background check begins");
+      await put(cluster, "later", "x");
+      await cluster.wait(snapshots.renew(state.applied));
+      await cluster.clock.advance(500);
+    }
+    cluster.crash("n1");
+    await cluster.start("n1");
+    assert.equal(await read(cluster, "n1", "k3"), textOf("k3"));
+  });
+}
+
 Deno.test("a single node takes a value from the log of an earlier term", async () => {
   const cluster = await withData({ nodes: 1, snapshotEntries: 1_000, segmentBytes: 1_048_576 });
   await cluster.stop("n1");
