@@ -29,7 +29,13 @@ export async function filesOf(
   });
   const [id, encryption] = [node.parts.origin() as string, { age, recipients }];
   const how = { hash, encryption, pause: () => Promise.resolve() };
-  const changes = new ChangeKeeper({ ...how, store, cluster: "sim", backupId: () => id });
+  const changes = new ChangeKeeper({
+    ...how,
+    encryption: () => encryption,
+    store,
+    cluster: "sim",
+    backupId: () => id,
+  });
   const files = new Map<string, Uint8Array>();
   let [written, saved] = [0, node.applied];
   for (let second = 0; second < hours * 3_600; second += SECONDS_PER_FILE) {

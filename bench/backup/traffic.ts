@@ -37,9 +37,15 @@ export async function countHour(
     everyMs: HOUR_MS,
     keep: { allMs: HOUR_MS / 2, daysMs: 720 * HOUR_MS, monthsMs: 0 },
     isContinuous: true,
-    encryption: { age, recipients },
+    age,
   };
-  const cluster = await SimCluster.started({ nodes: 1, clock, backup, electionTimeoutMs: 10_000 });
+  const cluster = await SimCluster.started({
+    nodes: 1,
+    clock,
+    backup,
+    recipients,
+    electionTimeoutMs: 10_000,
+  });
   // It would take most of the real time, and sends no request.
   await cluster.wait(cluster.node("n1").parts.scrubber.close());
   let written = 0;

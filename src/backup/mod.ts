@@ -31,7 +31,22 @@ export {
   recipientsProblem,
   storedName,
 } from "./format/encryption.ts";
+export {
+  LAST_BACKUP_RECORD,
+  lastBackupFields,
+  RECIPIENTS,
+  type Recipients,
+  recordable,
+  SET_RECIPIENTS,
+  storedRecipients,
+} from "./format/recipients.ts";
 export { type ReplayedState, replayTo, type RestoreTarget } from "./restore/replay.ts";
+export {
+  type LaterOptions,
+  newestRecords,
+  type RecordsAt,
+  RecordSet,
+} from "./restore/later_records.ts";
 export { Scratch } from "./restore/scratch.ts";
 export { type Verification, verifyCluster } from "./restore/verify.ts";
 export {
@@ -69,6 +84,7 @@ export {
   ENCRYPTED_SUFFIX,
   fileNameOf,
   NO_TERM_MARK,
+  parseBackupName,
   parseChangeFileName,
 } from "./format/name.ts";
 export { openStore, splitLocation } from "./stores/open.ts";

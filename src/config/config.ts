@@ -291,6 +291,7 @@ function backupConfig({ backup }: RawConfig): BackupConfig {
     keep: kept,
     ...!backup.continuous && { isContinuous: false },
     ...backup.age_recipients.length > 0 && { ageRecipients: backup.age_recipients },
+    ...backup.clear_text && { isClearText: true },
     store: {
       ...endpoint !== undefined && { endpoint },
       ...region !== undefined && { region },

@@ -156,6 +156,7 @@ const tables = {
     keep: retentionSetting("48h, 30d"),
     continuous: booleanSetting(true),
     age_recipients: ageRecipientsSetting(),
+    clear_text: booleanSetting(false),
     endpoint: urlSetting("Amazon S3, or $AWS_ENDPOINT_URL"),
     region: optionalNameSetting("$AWS_REGION, or us-east-1"),
     addressing: choiceSetting(S3_ADDRESSING_STYLES, "auto"),

@@ -105,6 +105,8 @@ export type BackupConfig = {
   readonly isContinuous?: boolean;
   /** The public keys for which backups are encrypted. */
   readonly ageRecipients?: readonly string[];
+  /** Whether a cluster that has encrypted its backups stops that, if there are no `ageRecipients`. */
+  readonly isClearText?: boolean;
   /** Settings for S3-compatible stores. Absent ones come from the `AWS_…` variables. */
   readonly store: {
     readonly endpoint?: string;

@@ -106,12 +106,10 @@ function unencrypted(members: readonly Member[]): Finding[] {
     severity: "warning",
     nodes,
     problem: "new backups are not encrypted, unlike others in their location",
-    cause: `The setting backup.age_recipients is missing on ${
-      listText(nodes)
-    }. A restore does not bring settings back.`,
+    cause: `The setting backup.age_recipients is missing on ${listText(nodes)}.`,
     fix: "Set it, and restart the nodes one at a time. Delete the unencrypted files only after " +
       "you have verified an encrypted backup. If you want " +
-      "no encryption, move the encrypted backups elsewhere.",
+      "no encryption, set backup.clear_text.",
   }];
 }
 
@@ -251,7 +249,9 @@ const CHECK = {
 };
 
 function mendPlace(members: readonly Member[]): Pick<Finding, "fix" | "command"> {
-  const isEncrypted = members.some(({ status }) => status?.backup?.keysId !== undefined);
+  const all = members.flatMap(({ status }) => status ?? []);
+  const lacksKeys = all.some((one) => one.backupRecipients ?? one.backup?.keysId) &&
+    !all.some(({ backupRecipients }) => backupRecipients?.length);
   const path = backupState(members)?.last?.path;
   // The status names the place only once it has a backup.
   const checks = path === undefined
@@ -261,7 +261,7 @@ function mendPlace(members: readonly Member[]): Pick<Finding, "fix" | "command">
     fix:
       `Mend the location in backup.to. ${checks} The cluster tries again by itself. Until then, ` +
       "save a backup yourself:",
-    command: `keva backup keva.snap${isEncrypted ? " --age-recipient PUBLIC_KEY" : ""}`,
+    command: `keva backup keva.snap${lacksKeys ? " --age-recipient PUBLIC_KEY" : ""}`,
   };
 }
 

@@ -8,6 +8,7 @@ import { clockFindings } from "./clocks.ts";
 import { historyFindings } from "./history.ts";
 import { memberFindings } from "./members.ts";
 import { quotaFindings, resourceFindings } from "./resources.ts";
+import { rolloutFindings } from "./rollouts.ts";
 import { ClusterHealthView } from "./topology.ts";
 import type { Cluster, Diagnosis, Finding, Severity } from "./types.ts";
 import { sharingFindings } from "./sharing.ts";
@@ -27,6 +28,7 @@ export function diagnose(status: Cluster): Diagnosis {
     ...sharingFindings(members, leader),
     ...historyFindings(members),
     ...clientPortFindings(members, leader),
+    ...rolloutFindings(leader),
     ...clockFindings(members),
     ...backupFindings(members, backup),
     // Without a leader, a node may not know the format level yet, so upgrades are not judged.

@@ -89,7 +89,9 @@ function fullPrefix(quota: PrefixQuotaView): Finding[] {
       bytesText(quotaBytes),
     cause: "Writes that would add data beyond it are refused.",
     fix: "Delete items under it, or raise its quota:",
-    command: `keva quota set ${named} ${size}`,
+    command: `keva quota set ${named} ${size}${
+      prefix === "" || prefix?.endsWith("/") ? "" : " --raw-prefix"
+    }`,
   }];
 }
 

@@ -55,6 +55,7 @@ export type FindingKind =
   | "quota"
   | "prefixQuota"
   | "crowding"
+  | "haltedRollout"
   | "credentialEnds"
   | "fileLimit"
   | "connections"

@@ -89,6 +89,7 @@ export type { SnapshotData } from "./snapshot_data.ts";
 export {
   checkSnapshotData,
   loadSnapshotData,
+  type RecordChanges,
   SnapshotDataCopy,
   SnapshotLoader,
 } from "./snapshot/loader.ts";
@@ -96,7 +97,12 @@ export type { ItemVisitor } from "./snapshot/summary.ts";
 export { type SnapshotDataHead, SnapshotDataWriter } from "./snapshot/writer.ts";
 export { FormerHistory } from "./history/former.ts";
 export { KvState } from "./store.ts";
-export { checkCommandSupported, formatLevelSetByCommand, raiseLevelCommand } from "./level.ts";
+export {
+  checkCommandSupported,
+  formatLevelSetByCommand,
+  raiseLevelCommand,
+  storedFormatLevel,
+} from "./level.ts";
 export { leaseIdOfLifetime } from "./items/leases.ts";
 export type { ChangedKey, KeyPast, RevisionView } from "./history/revision_view.ts";
 export { finish, finishPaced, type Steps } from "./history/steps.ts";

@@ -255,9 +255,11 @@ export class Loop implements LoopControl {
     parts.reads.expire(now, (isConfirmed) => this.#readFailure(isConfirmed));
     this.#tickStorage(progress);
     // Cluster time is checked and corrected first, because expiry and backups depend on it.
-    for (const part of [parts.time, parts.timeCorrection, parts.expirer, parts.backups]) {
-      part?.tick();
+    for (const part of [parts.time, parts.timeCorrection, parts.expirer, parts.recipients]) {
+      part.tick();
     }
+    parts.backups?.tick();
+    parts.rollouts.tick();
     parts.memory.tick(parts.applier.kv, parts.raft.status.snapshot.index);
     this.schedule();
   }

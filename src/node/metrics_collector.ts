@@ -15,6 +15,7 @@ import type { NodeId, Role } from "../raft/mod.ts";
 import { describeUnreadable } from "../values/mod.ts";
 import type { NodeStatus } from "../wire/mod.ts";
 import type { Backups } from "./backups/backups.ts";
+import type { BackupRecipients } from "./backups/recipients.ts";
 import type { Applier } from "./core/applier.ts";
 import type { NodeContext } from "./core/context.ts";
 import { memoryOf, type NodeOptions, ownLocation } from "./core/options.ts";
@@ -26,6 +27,7 @@ import type { LogForkDetector } from "./integrity/forks.ts";
 import type { Cleaner } from "./maintenance/cleaner.ts";
 import { historyStatus, type HistoryStatusContext } from "./history/status.ts";
 import type { Eraser } from "./maintenance/eraser.ts";
+import type { HaltedRollouts } from "./maintenance/halted_rollouts.ts";
 import type { ValueRepair } from "./maintenance/repair.ts";
 import type { Scrubber } from "./maintenance/scrubber.ts";
 import type { LocalRegistry } from "./members/local_registry.ts";
@@ -55,6 +57,8 @@ type Context = NodeContext & HistoryStatusContext & {
   readonly serving: Serving;
   readonly cleaner: Cleaner;
   readonly repair: ValueRepair;
+  readonly rollouts: HaltedRollouts;
+  readonly recipients: BackupRecipients;
   readonly backups: Backups | undefined;
 };
 
@@ -179,6 +183,8 @@ export class NodeMetricsCollector {
       this.#context;
     const { registry, links, writes, reads, space } = this.#context;
     const backup = this.#context.backups?.status;
+    const backupRecipients = this.#context.recipients.status;
+    const haltedRollouts = this.#context.rollouts.status;
     const [found, { lost, isBlocked }] = [this.#context.scrubber.status, this.#context.repair];
     const damage = found && {
       ...found,
@@ -242,6 +248,8 @@ export class NodeMetricsCollector {
       ...(fsyncP99Ms !== undefined && { fsyncP99Ms }),
       ...(loopDelayP99Ms !== undefined && { loopDelayP99Ms }),
       ...(backup !== undefined && { backup }),
+      ...(backupRecipients !== undefined && { backupRecipients }),
+      ...(haltedRollouts.length > 0 && { haltedRollouts }),
     };
   }
 

@@ -12,6 +12,7 @@ import type { NodeStatus } from "../wire/mod.ts";
 import { FollowerAdmission } from "./admission/follower.ts";
 import { LeaderAdmission } from "./admission/leader.ts";
 import { Backups } from "./backups/backups.ts";
+import { BackupRecipients } from "./backups/recipients.ts";
 import { Applier, type ApplierHooks, type StartState } from "./core/applier.ts";
 import type { ClusterFormatLevel } from "./core/cluster_level.ts";
 import { ClusterView } from "./core/cluster_view.ts";
@@ -34,6 +35,7 @@ import { HistoryFetcher } from "./history/fetcher.ts";
 import type { FormerHistories } from "./history/formers.ts";
 import { HistoryIndexer } from "./history/indexer.ts";
 import { HistoryLimits } from "./history/limits.ts";
+import { HaltedRollouts } from "./maintenance/halted_rollouts.ts";
 import { ValueRepair } from "./maintenance/repair.ts";
 import { ReplacedValues } from "./maintenance/replaced_values.ts";
 import { Scrubber } from "./maintenance/scrubber.ts";
@@ -226,9 +228,11 @@ export function createParts(
     ask: (member) => cluster.check(member),
   });
   const onOwnRequest = (): NodeStatus => collector.status();
+  const rollouts = new HaltedRollouts(context);
+  const recipients = new BackupRecipients(context);
   const backups = node.backup &&
     new Backups(
-      { ...context, snapshots, retention, time, cluster, memory, onOwnRequest },
+      { ...context, recipients, snapshots, retention, time, cluster, memory, onOwnRequest },
       node.backup,
     );
 
@@ -261,6 +265,8 @@ export function createParts(
       eraser,
       cleaner,
       members,
+      rollouts,
+      recipients,
       backups,
       writes,
       drain,

@@ -101,7 +101,8 @@ export class KevaNode {
     const endpoint = keys && ports.secureNetwork.as(keys.privateKeyPem);
     let privateKey = keys?.privateKeyPem ?? "";
     const backup = backupPlan(options);
-    const keyFault = backup?.encryption && await recipientsProblem(backup.encryption);
+    const { ageRecipients: recipients = [], isClearText } = config.backup ?? {};
+    const keyFault = await recipientsProblem({ age, recipients });
     if (keyFault) return err({ reason: `backup.age_recipients: ${keyFault}` });
     const loading = new LoadProgress({
       clock: ports.clock,
@@ -146,6 +147,7 @@ export class KevaNode {
       },
       storage: { ...config.storage, busyFilesMax },
       ...backup && { backup },
+      backupRecipients: recipients.length > 0 ? recipients : isClearText ? null : undefined,
       onLoad: (part, step) => loading.read(part, step),
       onHalt: (reason, permanence) => {
         halt.isPermanent = permanence?.isPermanent ?? false;
@@ -284,10 +286,9 @@ function affordable(
 function backupPlan(options: KevaNodeOptions): ScheduledBackupSettings | undefined {
   const { config: { backup }, ports } = options;
   if (backup?.to === undefined) return undefined;
-  const { everyMs, keep, store: settings, isContinuous = true, ageRecipients = [] } = backup;
+  const { everyMs, keep, store: settings, isContinuous = true } = backup;
   const reached = { ports, settings, outside: options.outside ?? s3FetchAndEnvironment() };
-  const encryption = { age, recipients: ageRecipients };
-  return { store: openStore(backup.to, reached), everyMs, keep, isContinuous, encryption };
+  return { store: openStore(backup.to, reached), everyMs, keep, isContinuous, age };
 }
 
 function member({ identity, address, peerPort, userPort }: NodeConfig): NodeMember {

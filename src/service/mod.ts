@@ -55,7 +55,9 @@ export {
 } from "./auth/authentication.ts";
 export { createAuthority, type NodeTlsAuthorityState } from "./auth/authority.ts";
 export {
+  AUTHORITY,
   type Authority,
+  CERTIFICATES,
   type ClusterTrustStore,
   decodeTrustStore,
   encodeTrustStore,
@@ -83,7 +85,13 @@ export type { ItemStream } from "./kv/item_stream.ts";
 export type { ReadResult } from "./kv/range.ts";
 export type { RangeWatchRequest, StreamEvent, WatchStream } from "./watch/range_watches.ts";
 export type { PolicyQuestion } from "./auth/policies.ts";
-export { type PolicyFilesLoader, PolicyInForce } from "./auth/policy_in_force.ts";
+export {
+  ENFORCEMENT,
+  type PolicyFilesLoader,
+  PolicyInForce,
+  ruleRecord,
+  RULES,
+} from "./auth/policy_in_force.ts";
 export { Service, type ServiceOptions } from "./service.ts";
 export { type NewToken, storePresetToken } from "./auth/tokens.ts";
 export type { KeyCheck, StepRequest, TransactAnswer, TransactRequest } from "./kv/transaction.ts";
@@ -91,6 +99,7 @@ export type * from "./types.ts";
 export { checkOperationCount } from "./validation.ts";
 export type { Watch, WatchEvent, WatchRequest } from "./watch/watch.ts";
 export { type ForeignUsers, type ImportedUsers, importUsers } from "./auth/imported_users.ts";
+export { TOKENS } from "./auth/token_text.ts";
 export { WRONG_PASSWORD } from "./auth/passwords.ts";
 export type { RolePermission } from "./auth/role_rules.ts";
 export { USER_ERRORS, type Users } from "./auth/users.ts";

@@ -35,4 +35,4 @@ export {
 export { carryOverNodeFiles, singleNodeConfig } from "./recover/node_files.ts";
 export { openRecovery, type RecoveredState, type Recovery } from "./recover/recover.ts";
 export { type RestoredNode, restoreNode, type RestoreOptions } from "./restore/restore.ts";
-export { checkRevisionsUnused } from "./restore/used_revisions.ts";
+export { checkRevisionsUnused, restoresBefore } from "./restore/used_revisions.ts";

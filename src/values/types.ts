@@ -47,7 +47,7 @@ export type Unreadable = {
 
 /** The folder of the files. */
 export type ValueFolder = {
-  readonly disk: Disk;
+  readonly disk: Pick<Disk, "open" | "exists" | "list" | "remove" | "syncDirectory">;
   readonly clock: Clock;
   readonly path: string;
 };

@@ -87,6 +87,10 @@ export type NodeStatus = {
   /** The 99th percentile of the event loop delay, over the same period as `fsyncP99Ms`. */
   readonly loopDelayP99Ms?: number;
   readonly backup?: BackupStatus;
+  /** Set if the cluster encrypts its backups: the public keys, or none if they are not known. */
+  readonly backupRecipients?: readonly string[];
+  /** The folders of the halted rollouts of `keva run`. Only the leader reports them. */
+  readonly haltedRollouts?: readonly string[];
 
   // Version 0.1.0 reports none of the following.
 

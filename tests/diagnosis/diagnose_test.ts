@@ -388,8 +388,8 @@ Deno.test("diagnose: a prefix that is nearly full gets a command for that very p
     [{ prefix: "a/", usedBytes: 0, quotaBytes: 0 }, undefined],
     [{ prefix: "a b/" }, "keva quota set 'a b/' 1MiB"],
     [{ prefix: "" }, "keva quota set '*' 1MiB"],
-    [{ prefix: "*" }, "keva quota set --key-base64 Kg== 1MiB"],
-    [{ prefixBase64: "/wAA" }, "keva quota set --key-base64 /wAA 1MiB"],
+    [{ prefix: "*" }, "keva quota set --key-base64 Kg== 1MiB --raw-prefix"],
+    [{ prefixBase64: "/wAA" }, "keva quota set --key-base64 /wAA 1MiB --raw-prefix"],
   ];
   for (const [quota, command] of cases) {
     const fullPrefixes = [{ usedBytes: 800, quotaBytes: 1_000, ...quota }];

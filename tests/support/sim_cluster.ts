@@ -14,7 +14,7 @@ import {
   type Result,
   utf8,
 } from "../../src/base/mod.ts";
-import { openStore, type ScheduledBackupSettings } from "../../src/backup/mod.ts";
+import { openStore, type Recipients, type ScheduledBackupSettings } from "../../src/backup/mod.ts";
 import type { Outcome } from "../../src/kv/mod.ts";
 import { parseInvitation } from "../../src/members/mod.ts";
 import type { Seed } from "../../src/node/core/options.ts";
@@ -65,6 +65,8 @@ export type SimClusterOptions = {
   readonly backup?: Omit<ScheduledBackupSettings, "store"> & Partial<ScheduledBackupSettings>;
   /** The disk with that directory for all nodes, which other clusters may use too. */
   readonly backupDisk?: SimDisk;
+  /** The setting `backup.age_recipients` of all nodes. */
+  readonly recipients?: readonly string[];
   /** The time of another cluster. */
   readonly clock?: VirtualClock;
   /** Called for every disk before a node starts on it. */
@@ -116,7 +118,7 @@ export class SimCluster {
   /** Copies of a node's disk from before a test damaged its value files, so that `peek` works. */
   readonly soundCopies = new Map<string, SimDisk[]>();
   /** The public keys for the backups of a node, if they differ from those in the options. */
-  readonly recipients = new Map<string, readonly string[]>();
+  readonly recipients = new Map<string, Recipients>();
   /** The nodes that will start with an empty directory of their own in place of `backupDisk`. */
   readonly unmounted = new Set<string>();
   /** By how much the wall clock of a machine will be ahead when its node starts. */
@@ -210,9 +212,7 @@ export class SimCluster {
       settings: {},
       outside: { web: () => Promise.reject(new Error("nothing is outside")), variables: {} },
     });
-    const recipients = this.recipients.get(id);
-    const encryption = backup?.encryption && recipients &&
-      { encryption: { ...backup.encryption, recipients } };
+    const recipients = this.recipients.has(id) ? this.recipients.get(id) : this.#options.recipients;
     const endpoint = simEndpoint(network, this.keyOf(id), clock);
     this.endpoints.set(id, endpoint);
     const node = await startNode({
@@ -255,7 +255,8 @@ export class SimCluster {
         logMemoryBytes: this.#options.logMemoryBytes,
         quotaBytes: this.quotaBytes.get(id),
       },
-      ...backup && { backup: { store, ...backup, ...encryption } },
+      ...backup && { backup: { store, ...backup } },
+      backupRecipients: recipients?.length === 0 ? undefined : recipients,
       onHalt: (reason) => {
         this.halted.set(id, reason);
         this.ended(id);

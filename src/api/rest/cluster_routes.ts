@@ -89,6 +89,8 @@ const statusFields = () => ({
       problem: text.optional(),
     }).optional(),
   }).optional(),
+  backupRecipients: z.array(text).optional(),
+  haltedRollouts: z.array(text).optional(),
   fsyncP50Ms: ms.optional(),
   isStopping: z.boolean().optional(),
   incomingSnapshot: z.looseObject({ receivedBytes: count, sizeBytes: count }).optional(),

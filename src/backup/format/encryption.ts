@@ -31,7 +31,12 @@ export interface Age {
 }
 
 /** New files are encrypted for `recipients`, if there are any. */
-export type Encryption = { readonly age: Age; readonly recipients: readonly string[] };
+export type Encryption = {
+  readonly age: Age;
+  readonly recipients: readonly string[];
+  /** Set if files must be encrypted, but cannot be. Saving one then fails with this reason. */
+  readonly refusal?: string | undefined;
+};
 
 export const CHECKSUM_SUFFIX = ".sha256";
 const CHECKSUM_FILE_BYTES_MAX = 4_096;

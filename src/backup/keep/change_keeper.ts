@@ -21,7 +21,7 @@ import type { BackupStore, ListRange } from "../store.ts";
 export type ChangeKeeperOptions = {
   /** The place of the full backups. */
   readonly store: BackupStore;
-  readonly encryption: Encryption | undefined;
+  readonly encryption: () => Encryption | undefined;
   readonly hash: Hash;
   readonly cluster: string;
   /** The id in the names of this cluster's files. */
@@ -30,15 +30,17 @@ export type ChangeKeeperOptions = {
 };
 
 export class ChangeKeeper {
-  /** Stands for the public keys of new files. */
-  readonly keysId: string | undefined;
   readonly #options: ChangeKeeperOptions;
   readonly #folder: BackupStore;
 
   constructor(options: ChangeKeeperOptions) {
-    this.keysId = keysIdOf(options.encryption, options.hash);
     this.#options = options;
     this.#folder = options.store.folder(CHANGES_FOLDER);
+  }
+
+  /** Stands for the public keys of new files. */
+  get keysId(): string | undefined {
+    return keysIdOf(this.#options.encryption(), this.#options.hash);
   }
 
   /** Resolves after the file has been read back and compared. */
@@ -46,7 +48,8 @@ export class ChangeKeeper {
     changes: Omit<NewChanges, "id">,
     about: Pick<ChangeFileName, "atMs" | "termMark" | "writer" | "isStart">,
   ): Promise<Result<void, string>> {
-    const { hash, pause, encryption, cluster } = this.#options;
+    const { hash, pause, cluster } = this.#options;
+    const encryption = this.#options.encryption();
     const [id, first, last] = [this.#options.backupId(), changes.first, changes.last.index];
     const marks = { keysId: this.keysId, setBackAt: changes.reversals.at(-1)?.revision, ...about };
     const name = changeFileName({ cluster, id, first, last, ...marks });
@@ -63,7 +66,8 @@ export class ChangeKeeper {
 
   /** False also if the file cannot be read at the moment. */
   async isSound(file: ChangeFile): Promise<boolean> {
-    const { hash, pause, encryption } = this.#options;
+    const { hash, pause } = this.#options;
+    const encryption = this.#options.encryption();
     const [folder, name] = [this.#folder, file.file];
     if (isEncryptedName(name)) {
       return encryption !== undefined && file.hasChecksum &&

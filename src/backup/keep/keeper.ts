@@ -7,6 +7,7 @@
 import { err, type Hash, type Log, ok, type Result } from "../../base/mod.ts";
 import { type ClusterFiles, fullFilesAmong } from "../format/chain.ts";
 import {
+  type Age,
   checkEncryptedFile,
   CHECKSUM_SUFFIX,
   type Encryption,
@@ -50,11 +51,14 @@ export type ScheduledBackupSettings = {
   readonly keep: RetentionPeriods;
   /** Whether the changes between the backups are stored too. */
   readonly isContinuous?: boolean;
-  readonly encryption?: Encryption;
+  /** Without it, nothing can be encrypted. */
+  readonly age?: Age;
 };
 
 export type BackupManagerOptions = {
   readonly plan: ScheduledBackupSettings;
+  /** Asked for each file, because the keys of a cluster can change while its nodes run. */
+  readonly encryption: () => Encryption | undefined;
   readonly hash: Hash;
   readonly log: Log;
   readonly cluster: string;
@@ -96,9 +100,8 @@ export class ScheduledBackupManager {
   readonly #damaged = new Set<string>();
 
   constructor(options: BackupManagerOptions) {
-    const { store, encryption } = options.plan;
     this.#options = options;
-    this.#changes = new ChangeKeeper({ ...options, store, encryption });
+    this.#changes = new ChangeKeeper({ ...options, store: options.plan.store });
   }
 
   /** The path of a backup that was found damaged. */
@@ -191,7 +194,8 @@ export class ScheduledBackupManager {
       readonly chunks: AsyncIterable<Uint8Array>;
     },
   ): Promise<Result<StoredBackup, Pick<BackupFault, "reason" | "isStoreFull">>> {
-    const { plan: { store, encryption }, cluster, backupId, hash, pause } = this.#options;
+    const { plan: { store }, cluster, backupId, hash, pause } = this.#options;
+    const encryption = this.#options.encryption();
     const name = storedName(backupName({ cluster, id: backupId(), revision, atMs }), encryption);
     const options = { hash, pause, encryption, check: checkBackup };
     const saved = await saveBackup(store, { name, chunks }, options);
@@ -276,9 +280,9 @@ export class ScheduledBackupManager {
   /** Whether a backup is intact and this cluster's. It is read each time, to notice new damage. */
   async #isValid(name: string, listed: readonly string[]): Promise<Result<boolean, string>> {
     if (isEncryptedName(name)) {
-      const { plan: { store, encryption }, pause } = this.#options;
-      if (encryption === undefined || !listed.includes(name + CHECKSUM_SUFFIX)) return ok(false);
-      const checked = await checkEncryptedFile(store, name, { age: encryption.age, pause });
+      const { plan: { store, age }, pause } = this.#options;
+      if (age === undefined || !listed.includes(name + CHECKSUM_SUFFIX)) return ok(false);
+      const checked = await checkEncryptedFile(store, name, { age, pause });
       if (checked.ok) return ok(true);
       const noted = this.#noteDamage(name, checked.error);
       return noted.ok ? ok(false) : noted;

@@ -54,7 +54,8 @@ export async function saveFile(
   { name, chunks, ...how }: NewFile,
   { hash, pause, encryption, check }: SaveOptions & { readonly check?: () => Promise<void> },
 ): Promise<void> {
-  const { age, recipients = [] } = encryption ?? {};
+  const { age, recipients = [], refusal } = encryption ?? {};
+  if (refusal !== undefined) throw new StoreError(refusal);
   const sha256 = recipients.length > 0 ? age?.sha256() : undefined;
   const content = age && sha256 ? age.encrypt(chunks, recipients) : chunks;
   const written = new Sum(hash);

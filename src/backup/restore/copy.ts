@@ -1,7 +1,7 @@
 /** Copies the data of a backup for a new cluster. No item is kept in memory. */
 
 import { err, type Hash, ok, type Result } from "../../base/mod.ts";
-import { type RecordSource, SnapshotDataCopy } from "../../kv/mod.ts";
+import { type RecordChanges, type RecordSource, SnapshotDataCopy } from "../../kv/mod.ts";
 import {
   type BackupReader,
   type BackupSource,
@@ -13,6 +13,7 @@ import {
 import {
   type BackupFault,
   catchStoreErrors,
+  type CheckedBackup,
   checkHeadRevisionMatchesData,
   type LoadOptions,
   toBackupFault,
@@ -22,6 +23,8 @@ import type { StoredFile } from "../store.ts";
 export type RestorableBackup = BackupSource & {
   /** The hash of the state in the backup, which a restore needs before it reads the data. */
   readonly digest: string;
+  /** Set if the backup has been read already. */
+  readonly content?: Pick<CheckedBackup, "head" | "records">;
 };
 
 export type BackupTrailerInfo = {
@@ -46,6 +49,7 @@ export type BackupConversionOptions = LoadOptions & {
   readonly backup: RestorableBackup;
   /** The revision after which the new cluster continues. */
   readonly revision: number;
+  readonly changes?: RecordChanges | undefined;
 };
 
 /** Converts a backup into the snapshot blocks of a new cluster, and checks each block. */
@@ -57,11 +61,13 @@ export class BackupToSnapshotConverter {
   readonly #reader: BackupReader;
   readonly #options: BackupConversionOptions;
   readonly #snapshotData: SnapshotDataCopy;
+  /** The blocks that follow those of the backup. Set when that has ended. */
+  #last: Uint8Array[] | undefined;
 
   constructor(reader: BackupReader, options: BackupConversionOptions) {
     this.#reader = reader;
     this.#options = options;
-    this.#snapshotData = new SnapshotDataCopy(options.hash, options.revision);
+    this.#snapshotData = new SnapshotDataCopy(options.hash, options.revision, options.changes);
   }
 
   /**
@@ -70,11 +76,12 @@ export class BackupToSnapshotConverter {
    */
   async next(): Promise<Result<Uint8Array | undefined, BackupFault>> {
     const { backup: { path }, pause } = this.#options;
+    if (this.#last !== undefined) return ok(this.#last.shift());
     const read = await this.#reader.next();
     if (!read.ok) return err(toBackupFault(path, read.error));
     if (read.value === undefined) {
       const fault = this.#finish();
-      return fault === undefined ? ok(undefined) : err(toBackupFault(path, fault));
+      return fault === undefined ? await this.next() : err(toBackupFault(path, fault));
     }
     const block = this.#snapshotData.block(read.value);
     if (!block.ok) return err(toBackupFault(path, block.error));
@@ -85,6 +92,7 @@ export class BackupToSnapshotConverter {
   #finish(): string | undefined {
     const copied = this.#snapshotData.finish(this.#options.backup.digest);
     if (!copied.ok) return copied.error;
+    this.#last = copied.value.lastBlocks;
     this.size = copied.value.size;
     this.digest = copied.value.digest;
     this.records = copied.value.records;

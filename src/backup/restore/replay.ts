@@ -34,6 +34,7 @@ import {
   withoutDamageAdvice,
 } from "../format/file.ts";
 import { CHANGES_FOLDER } from "../format/name.ts";
+import { RecordSet } from "./later_records.ts";
 import { readAhead } from "./read_ahead.ts";
 import type { Scratch } from "./scratch.ts";
 import { type BackupStore, StoreError } from "../store.ts";
@@ -60,6 +61,7 @@ export type ReplayedState = {
   readonly head: BackupReader["head"];
   /** The time of the last write. */
   readonly timeMs: number;
+  readonly records: RecordSet;
   /** The frozen state, whose values are in the scratch space. Each copy can be read once. */
   readonly copies: SnapshotData[];
 };
@@ -251,7 +253,7 @@ class Replay {
     const position = { index: state.applied, term: this.#term };
     const head = { ...this.#head, ref: { ...this.#head.ref, position }, level: state.level };
     const copies = Array.from({ length: this.#options.copies ?? 1 }, () => state.freeze());
-    return { head, timeMs: state.timeMs, copies };
+    return { head, timeMs: state.timeMs, records: new RecordSet(state), copies };
   }
 
   #gapText(): string {

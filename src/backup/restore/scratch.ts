@@ -1,11 +1,12 @@
 /**
- * Where a replay keeps its values: in memory while they are few, and else in a folder that is
- * removed afterwards.
+ * Where a replay keeps its values: in memory while they are few, and else in unlinked files,
+ * whose folder is removed afterwards.
  */
 
 import { type Clock, type Disk, DiskError, type Hash, printableText } from "../../base/mod.ts";
 import { ValueStore } from "../../values/mod.ts";
 import { StoreError } from "../store.ts";
+import { UnlinkedFiles } from "./unlinked_files.ts";
 
 export type ScratchOptions = {
   readonly ports: { readonly disk: Disk; readonly clock: Clock; readonly hash: Hash };
@@ -20,13 +21,15 @@ const MEMORY_BYTES_MAX = 128 * 1024 * 1024;
 export class Scratch {
   readonly values: ValueStore;
   readonly #options: ScratchOptions;
+  readonly #files: UnlinkedFiles;
   #isOnDisk = false;
 
   constructor(options: ScratchOptions) {
     const { ports: { disk, clock, hash }, path } = this.#options = options;
+    this.#files = new UnlinkedFiles(disk);
     this.values = this.#guard(() => {
       this.#remove();
-      return new ValueStore({ hash, folder: { disk, clock, path } });
+      return new ValueStore({ hash, folder: { disk: this.#files, clock, path } });
     });
   }
 
@@ -46,6 +49,7 @@ export class Scratch {
 
   async close(): Promise<void> {
     await this.values.close();
+    this.#files.close();
     this.#guard(() => this.#remove());
   }
 

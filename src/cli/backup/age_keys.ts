@@ -1,7 +1,7 @@
 /** The keys with which commands encrypt and decrypt backups. */
 
 import { Option } from "@commander-js/extra-typings";
-import { type Encryption, recipientsProblem } from "../../backup/mod.ts";
+import { type Encryption, type Recipients, recipientsProblem } from "../../backup/mod.ts";
 import {
   ageRecipientProblem,
   CommandError,
@@ -27,10 +27,36 @@ export function ageRecipientOption() {
     .argParser((text, earlier: string[] = []) => [...earlier, text.trim()]);
 }
 
+export function clearTextOption() {
+  return new Option("--clear-text", "do not encrypt, although other backups are encrypted")
+    .conflicts("ageRecipient");
+}
+
+export type EncryptionFlags = {
+  readonly ageRecipient?: readonly string[] | undefined;
+  readonly clearText?: boolean | undefined;
+};
+
+export const GIVE_RECIPIENTS =
+  "give --age-recipient, or --clear-text for a backup that anyone can read";
+
+/** How a cluster with these recipients wants its backups encrypted, or undefined if it does not. */
+export function encryptionOfCluster(
+  { age }: Context,
+  recipients: Recipients | undefined,
+): Encryption | undefined {
+  if (recipients?.length !== 0) return recipients ? { age, recipients } : undefined;
+  throw new CommandError(
+    `the cluster encrypts its backups, but does not tell for which keys; ${GIVE_RECIPIENTS}`,
+  );
+}
+
+/** What the flags ask for, or undefined if there are none. */
 export async function encryptionFor(
   { age }: Context,
-  given: readonly string[] = [],
-): Promise<Encryption> {
+  { ageRecipient: given = [], clearText }: EncryptionFlags,
+): Promise<Encryption | undefined> {
+  if (given.length === 0 && !clearText) return undefined;
   // The parser of options would print a private key in its error.
   const malformed = given.map(ageRecipientProblem).find((problem) => problem !== null);
   if (malformed !== undefined) throw usageError(`--age-recipient ${malformed}`);

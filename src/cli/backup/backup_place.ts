@@ -208,7 +208,11 @@ export async function withBackup<T>(
   const target = targetOf(context, at, files);
   request.checkChoice?.(files, place.all);
   if (target === undefined) {
-    if (files.trace !== undefined) warn(context, traceText(files.trace));
+    if (files.trace !== undefined) {
+      const { atName = "--at" } = request;
+      const rest = `put it back, or do without it by ${atName} ${extentOf(files).to.last}`;
+      throw new CommandError(`${traceText(files.trace)}; ${rest}`);
+    }
     warnOfLaterBackup(context, files);
   }
   return await withScratch(context, scratchPath?.(), async (scratch) => {
@@ -226,12 +230,14 @@ export async function withBackup<T>(
     if (!replayed.ok && isFuture) {
       throw new CommandError(`that time is in the future\n${replayed.error}`);
     }
-    const { head, timeMs, copies: images } = orThrow(replayed);
+    const { head, timeMs, records, copies: images } = orThrow(replayed);
     const open = () => {
       const image = images.pop() as typeof images[number];
-      return encodeImageAsBackup(context, { head, image, values: scratch.values });
+      const backup = encodeImageAsBackup(context, { head, image, values: scratch.values });
+      return { ...backup, content: { head, records } };
     };
-    return await use({ ...stored, moment: { revision: head.ref.position.index, timeMs, open } });
+    const moment = { revision: head.ref.position.index, timeMs, clusterId: files.id, open };
+    return await use({ ...stored, moment });
   });
 }
 

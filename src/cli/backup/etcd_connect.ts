@@ -11,10 +11,9 @@ import {
   Secret,
   usageError,
 } from "../../base/mod.ts";
-import { parseEndpoint, parseEndpoints } from "../../client/mod.ts";
+import { ClearTextRule, parseEndpoint, parseEndpoints } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { type TlsFlags, withTlsFiles } from "../connect/credentials.ts";
-import { warn } from "../io/messages.ts";
 import { timeoutOption } from "../io/options.ts";
 
 export type EtcdConnectOptions = TlsFlags & {
@@ -65,8 +64,7 @@ export async function connectEtcd(
     const wrong = printableText(withPorts.find((part) => !parseEndpoint(part).ok) ?? given);
     throw usageError(`"${wrong}" is not an endpoint; write host:port, as in localhost:${PORT}`);
   }
-  const endpoints = parsed.value.map(({ scheme, host, port, warning }): EtcdEndpoint => {
-    if (warning !== undefined) warn(context, warning);
+  const endpoints = parsed.value.map(({ scheme, host, port }): EtcdEndpoint => {
     const { network } = context.ports;
     const dial = scheme === "https" ? dialTls : network.dial.bind(network);
     if (dial === undefined) throw usageError(`https://${host}:${port} ${NEEDS_AUTHORITY}`);
@@ -74,6 +72,11 @@ export async function connectEtcd(
     return { scheme, authority: `${host}:${port}`, dial: () => dial(address, timeoutMs) };
   });
   const user = await givenUser(context, options);
+  const rule = new ClearTextRule(withPorts, parsed.value);
+  for (const endpoint of user === undefined ? [] : parsed.value) {
+    const refusal = rule.refusal(endpoint, "the password");
+    if (refusal !== undefined) throw refusal;
+  }
   return new EtcdClient({ clock: context.ports.clock, endpoints, timeoutMs, user });
 }
 

@@ -1,45 +1,59 @@
 /** Makes a data directory from a backup, for `keva restore`, `init --from` and `recover`. */
 
-import type { ClusterFiles, RestorableBackup } from "../../backup/mod.ts";
+import { Option } from "@commander-js/extra-typings";
+import {
+  type ClusterFiles,
+  type RestorableBackup,
+  SET_RECIPIENTS,
+  storedRecipients,
+} from "../../backup/mod.ts";
 import { bytesText, CommandError, DiskError, listText, printableText } from "../../base/mod.ts";
 import type { Config } from "../../config/mod.ts";
 import { nodeHostAndPorts } from "../../host/mod.ts";
+import type { RecordChanges, RecordSource, StateRecord } from "../../kv/mod.ts";
 import {
   checkRevisionsUnused,
   type RestoredNode,
   restoreNode,
   type RestoreOptions,
+  restoresBefore,
 } from "../../setup/mod.ts";
 import { whileRestoring } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
 import { describeError } from "../error.ts";
 import { IncompleteCleanupError, runInterruptibly } from "../io/interruption.ts";
-import { warn } from "../io/messages.ts";
+import { printNotice, warn } from "../io/messages.ts";
 import { type PlaceFlags, withBackup } from "./backup_place.ts";
+import { type KeptRevocations, revocationsAfter } from "./later_backups.ts";
 import { checkUnused, openRestorable, valueOf, withCounter } from "./stored_backup.ts";
 
 type RestoreRequest = Omit<RestoreOptions, "ports" | "pause" | "onLeft"> & {
   readonly signal: AbortSignal;
+  readonly kept?: KeptRevocations | undefined;
 };
 
 /** What a node needs for its log and first checkpoint. */
 const START_ROOM_BYTES = 4 * 1024 * 1024;
 
-const CREDENTIALS_ARE_BACK =
-  "tokens and client certificates that were revoked after this data was " +
-  'saved are valid again. Before clients connect, check "keva token list", "keva ca list" and ' +
-  '"keva policy list", and end them with "keva token revoke" and "keva ca revoke"';
+export type RestoreFlags = PlaceFlags & { readonly reviveRevoked?: boolean | undefined };
+
+export function reviveRevokedOption() {
+  return new Option(
+    "--revive-revoked",
+    "restore tokens and rules as they were, also those that later backups show as revoked",
+  );
+}
 
 /** Restores a backup into a data directory. Errors name any files that could not be cleaned up. */
 export async function restoreDirectory(
   context: Context,
   backup: RestorableBackup,
-  { signal, ...request }: RestoreRequest,
+  { signal, kept, ...request }: RestoreRequest,
 ): Promise<RestoredNode> {
   const files: string[] = [];
   const onLeft = (path: string) => void files.push(path);
   try {
-    const options = { ...request, ports: context.ports, onLeft };
+    const options = { ...request, changes: kept && changesOf(kept), ports: context.ports, onLeft };
     let dataBytes = 0;
     const restored = valueOf(
       await withCounter(context, signal, (counter) => {
@@ -50,7 +64,20 @@ export async function restoreDirectory(
         return restoreNode({ ...options, pause }, backup);
       }),
     );
-    if (restored.hasCredentials) warn(context, CREDENTIALS_ARE_BACK);
+    for (const note of kept?.notes ?? []) printNotice(context, note);
+    if (kept?.notes.length) {
+      printNotice(context, "the operator token in the data directory can give access back");
+    }
+    if (restored.hasCredentials) {
+      warn(
+        context,
+        `tokens and client certificates that were revoked after revision ${
+          kept?.revision ?? restored.from
+        } are valid again. ` +
+          'Before clients connect, check "keva token list", "keva ca list" and "keva policy list", ' +
+          'and end them with "keva token revoke" and "keva ca revoke"',
+      );
+    }
     const lackingBytes = dataBytes + START_ROOM_BYTES - freeBytesIn(context, request.directory);
     if (lackingBytes > 0) {
       warn(
@@ -67,6 +94,12 @@ export async function restoreDirectory(
   }
 }
 
+function changesOf({ before, after }: KeptRevocations): RecordChanges {
+  const lackedBy = (other: RecordSource) => (one: StateRecord) =>
+    other.record(one.kind, one.name) !== one;
+  return { removed: before.all.filter(lackedBy(after)), added: after.all.filter(lackedBy(before)) };
+}
+
 function freeBytesIn({ ports: { disk } }: Context, directory: string): number {
   try {
     return disk.freeBytes(directory);
@@ -79,7 +112,7 @@ function freeBytesIn({ ports: { disk } }: Context, directory: string): number {
 
 type NodeRestoreRequest =
   & Pick<RestoreOptions, "asConfigured" | "afterRevision" | "isOfJoinedNode">
-  & { readonly argument: string; readonly flags: PlaceFlags };
+  & { readonly argument: string; readonly flags: RestoreFlags };
 
 export type RestoredMoment = RestoredNode & {
   /** Set if the data is from a place, not from one file. */
@@ -90,7 +123,8 @@ export type RestoredMoment = RestoredNode & {
 export function restoreConfiguredNode(
   context: Context,
   config: Config,
-  { argument, flags: { at, clusterId, ageIdentity }, ...request }: NodeRestoreRequest,
+  { argument, flags: { at, clusterId, ageIdentity, reviveRevoked }, ...request }:
+    NodeRestoreRequest,
 ): Promise<RestoredMoment> {
   const directory = config.workingDirectory;
   const members = config.nodes.map((node) => ({
@@ -99,21 +133,19 @@ export function restoreConfiguredNode(
   }));
   const node = { self: config.self.identity, clusterName: config.cluster.name, members, directory };
   const source = { argument, at, clusterId, ageIdentity, config: config.backup };
-  if (ageIdentity?.length && config.backup?.to && !config.backup.ageRecipients) {
-    warn(
-      context,
-      "the backups of the new cluster will not be encrypted; set backup.age_recipients",
-    );
-  }
+  // A node that only joins again may be restored when the new cluster has its first backups.
+  const mayJoin = request.isOfJoinedNode && !request.asConfigured;
+  const restoresMax = mayJoin ? restoresBefore(request.afterRevision ?? 0) : Infinity;
   let refusalAsFounder: string | undefined;
+  const checkRevisions = (others: readonly ClusterFiles[], revision = 0) => {
+    const continuesAfter = Math.max(revision, request.afterRevision ?? 0);
+    refusalAsFounder ??= checkRevisionsUnused(others, continuesAfter);
+    if (refusalAsFounder !== undefined && !mayJoin) throw new CommandError(refusalAsFounder);
+  };
   const scratch = {
     copies: 1,
-    checkChoice: (chosen: ClusterFiles, all: readonly ClusterFiles[]) => {
-      refusalAsFounder = checkRevisionsUnused(chosen, all, request.afterRevision ?? 0);
-      // A node that only joins again may be restored when the new cluster has its first backups.
-      const mayJoin = request.isOfJoinedNode && !request.asConfigured;
-      if (refusalAsFounder !== undefined && !mayJoin) throw new CommandError(refusalAsFounder);
-    },
+    checkChoice: (chosen: ClusterFiles, all: readonly ClusterFiles[]) =>
+      checkRevisions(all, chosen.full.at(-1)?.revision),
     scratchPath: () => {
       checkUnused(context, directory);
       return `${directory}/replay.tmp`;
@@ -122,12 +154,29 @@ export function restoreConfiguredNode(
   const restore = (signal: AbortSignal) =>
     withBackup(context, { ...source, ...scratch, signal }, async (stored) => {
       const backup = await openRestorable(context, { ...stored, directory });
-      const options = { ...request, ...node, refusalAsFounder, signal };
+      const { content } = backup;
+      const kept = reviveRevoked
+        ? undefined
+        : await revocationsAfter(context, { ...stored, content, restoresMax });
+      checkRevisions(kept?.successors ?? [], kept?.revision);
+      const records = kept?.after ?? content?.records;
+      if (records !== undefined) checkKeysKnown(config, records, ageIdentity !== undefined);
+      const options = { ...request, ...node, refusalAsFounder, kept, signal };
       return { ...await restoreDirectory(context, backup, options), moment: stored.moment };
     });
   return runInterruptibly(
     context,
     "nothing was restored",
     (signal) => whileRestoring({ ...context.ports, path: directory }, () => restore(signal)),
+  );
+}
+
+/** Refuses a new cluster that could save no backups, or only in clear text after encrypted ones. */
+function checkKeysKnown({ backup }: Config, records: RecordSource, wasEncrypted: boolean): void {
+  if (backup?.to === undefined || backup.ageRecipients || backup.isClearText) return;
+  const keys = storedRecipients(records);
+  if (keys === undefined ? !wasEncrypted : keys?.length !== 0) return;
+  throw new CommandError(
+    `the old cluster's backups are encrypted, but do not tell for which keys; ${SET_RECIPIENTS}`,
   );
 }

@@ -49,7 +49,7 @@ import type { Context } from "../context.ts";
 import { ProgressCounter } from "../io/counter.ts";
 import { openInput } from "../io/input.ts";
 import { IncompleteCleanupError } from "../io/interruption.ts";
-import { warn } from "../io/messages.ts";
+import { GIVE_RECIPIENTS } from "./age_keys.ts";
 
 /** How long a command may work without yielding, and so how late it may notice a signal. */
 const TURN_MS = 200;
@@ -109,6 +109,7 @@ export type BackupReadOptions = {
   readonly moment?: {
     readonly revision: number;
     readonly timeMs: number;
+    readonly clusterId: string;
     open(): RestorableBackup;
   };
 };
@@ -199,7 +200,8 @@ export async function openRestorable(
       await withCounter(context, stored.signal, (options) => checkBackup(first, options)),
     );
     const again = spool ?? (await open(context, stored)).chunks;
-    return { ...unpackBackup({ path, chunks: again }, unpacking), digest: checked.digest };
+    const source = unpackBackup({ path, chunks: again }, unpacking);
+    return { ...source, digest: checked.digest, content: checked };
   } catch (error) {
     spool?.close();
     throw error;
@@ -247,12 +249,13 @@ export function encodeImageAsBackup(
 
 /**
  * Returns the store and file name for a new backup. `target` is a file that does not exist yet, or
- * a directory, for which `name` is empty. Throws {@link CommandError}.
+ * a directory, for which `name` is empty. Without `encryption`, nobody has asked for clear text, so
+ * a place with encrypted backups is refused. Throws {@link CommandError}.
  */
 export async function openBackupDestination(
   context: Context,
   target: string,
-  { signal, encryption }: { readonly signal?: AbortSignal; readonly encryption?: Encryption } = {},
+  { signal, encryption }: Partial<Pick<BackupToSave, "signal" | "encryption">>,
 ): Promise<{ readonly store: BackupStore; readonly name: string }> {
   const plain = target.endsWith(BACKUP_SUFFIX + ENCRYPTED_SUFFIX)
     ? target.slice(0, -ENCRYPTED_SUFFIX.length)
@@ -276,8 +279,9 @@ export async function openBackupDestination(
   }
   const names = listed.value;
   const hasEncrypted = names.some((one) => one.endsWith(BACKUP_SUFFIX + ENCRYPTED_SUFFIX));
-  if (hasEncrypted && encryption?.recipients.length === 0) {
-    warn(context, "other backups there are encrypted, but this one is not without --age-recipient");
+  if (hasEncrypted && encryption === undefined) {
+    const shown = printableText(store.location);
+    throw new CommandError(`other backups in ${shown} are encrypted; ${GIVE_RECIPIENTS}`);
   }
   if (name === "" || !names.includes(name)) return { store, name };
   const path = printableText(file && name !== file.name ? pathInStore(store, name) : target);
@@ -289,7 +293,7 @@ export type BackupToSave = {
   readonly name: string;
   readonly chunks: AsyncIterable<Uint8Array>;
   readonly signal: AbortSignal;
-  readonly encryption?: Encryption;
+  readonly encryption: Encryption | undefined;
 };
 
 /** Saves a backup, and checks it by reading it back. Throws {@link CommandError}. */

@@ -9,13 +9,20 @@ import {
   checkBackupOfAnyLevel,
   type Encryption,
   pathInStore,
+  type Recipients,
   storedName,
 } from "../../backup/mod.ts";
 import { OutputError, printableText, unlessAborted, usageError } from "../../base/mod.ts";
 import type { BackupStream, KevaClient } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { readBackupItems } from "../backup/backup_items.ts";
-import { ageIdentityOption, ageRecipientOption, encryptionFor } from "../backup/age_keys.ts";
+import {
+  ageIdentityOption,
+  ageRecipientOption,
+  clearTextOption,
+  encryptionFor,
+  encryptionOfCluster,
+} from "../backup/age_keys.ts";
 import { atOption, clusterIdOption, momentText, withBackup } from "../backup/backup_place.ts";
 import { printNotice } from "../io/messages.ts";
 import { verifyCommand } from "./backup_verify.ts";
@@ -37,8 +44,9 @@ s3://BUCKET/PREFIX is a directory in S3-compatible object storage. Endpoint, reg
 AWS_SECRET_ACCESS_KEY, else from the profile AWS_PROFILE in ~/.aws. Without keys, the role of the profile,
 pod or container is used, or with KEVA_BACKUP_INSTANCE_ROLE=true that of the EC2 instance.
 
-Without --age-recipient, values are in the file in clear text. It is created with mode 0600. "keva restore"
-makes a new cluster from it.
+If the cluster has backup.age_recipients, the backup is encrypted for them, and its name ends in .age.
+Otherwise values are in the file in clear text, unless you give --age-recipient. It is created with mode
+0600. "keva restore" makes a new cluster from it.
 
 Examples:
   keva backup /backup
@@ -68,6 +76,7 @@ export function backupCommand(context: Context) {
       `a directory, a new file that ends in ${BACKUP_SUFFIX}, or -; s3://… for object storage`,
     )
     .addOption(ageRecipientOption())
+    .addOption(clearTextOption())
     .addOption(timeoutOption())
     .addHelpText("after", EPILOGUE)
     .action(async (target, options) => {
@@ -76,7 +85,10 @@ export function backupCommand(context: Context) {
           `say where to: a directory, a file that ends in ${BACKUP_SUFFIX}, or - for standard output`,
         );
       }
-      const encryption = await encryptionFor(context, options.ageRecipient);
+      if (target === "-" && context.stdout.isTerminal) {
+        throw usageError("a backup is no text; send it to a file or a program");
+      }
+      const chosen = await encryptionFor(context, options);
       const keva = await connect(context, options);
       // A node may run on this machine, and the backup should not slow down its answers.
       context.lowerPriority();
@@ -84,10 +96,13 @@ export function backupCommand(context: Context) {
       await runInterruptibly(
         context,
         left,
-        (signal) =>
-          target === "-"
+        async (signal) => {
+          const encryption = chosen ??
+            encryptionOfCluster(context, await recipientsOf(keva, signal));
+          return target === "-"
             ? print(context, keva, { signal, encryption })
-            : save(context, keva, { target, signal, encryption }),
+            : save(context, keva, { target, signal, encryption });
+        },
       );
     });
   backup.addCommand(verifyCommand(context));
@@ -138,29 +153,38 @@ function printCommand(context: Context) {
     });
 }
 
+/** All members count, because the one that answers may be behind, or of an older version. */
+async function recipientsOf(keva: KevaClient, signal: AbortSignal): Promise<Recipients> {
+  const all = (await keva.status({ signal })).members.flatMap(({ status }) => status ?? []);
+  const newestFirst = all.toSorted((a, b) => b.applied - a.applied);
+  const known = newestFirst.find(({ backupRecipients }) => backupRecipients?.length);
+  const encrypts = all.some((one) => one.backupRecipients ?? one.backup?.keysId);
+  return known?.backupRecipients ?? (encrypts ? [] : null);
+}
+
 async function print(
   context: Context,
   keva: KevaClient,
   { signal, encryption }: Omit<Target, "target">,
 ): Promise<void> {
   const { stdout, stderr } = context;
-  if (stdout.isTerminal) throw usageError("a backup is no text; send it to a file or a program");
   const backup = await keva.backup({ signal });
-  const [{ age, recipients }, chunks] = [encryption, received(context, backup)];
-  for await (const chunk of recipients.length > 0 ? age.encrypt(chunks, recipients) : chunks) {
+  const [recipients, chunks] = [encryption?.recipients ?? [], received(context, backup)];
+  const isEncrypted = recipients.length > 0;
+  for await (const chunk of isEncrypted ? context.age.encrypt(chunks, recipients) : chunks) {
     stdout.write(chunk);
     if (stdout.closed) throw OutputError.unread();
   }
   stderr.write(
-    `wrote a backup as of revision ${backup.revision}; check it where it is stored: ` +
-      "keva backup verify FILE\n",
+    `wrote ${isEncrypted ? "an encrypted" : "a"} backup as of revision ${backup.revision}; ` +
+      "check it where it is stored: keva backup verify FILE\n",
   );
 }
 
 type Target = {
   readonly target: string;
   readonly signal: AbortSignal;
-  readonly encryption: Encryption;
+  readonly encryption: Encryption | undefined;
 };
 
 async function save(context: Context, keva: KevaClient, { target, ...how }: Target): Promise<void> {

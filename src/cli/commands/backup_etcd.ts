@@ -7,10 +7,12 @@ import {
   checkBackup,
   encodeImportAsBackup,
   pathInStore,
+  storedName,
 } from "../../backup/mod.ts";
 import { hex, limits, printableText, unlessAborted, utf8 } from "../../base/mod.ts";
 import { type ImportedUsers, importUsers } from "../../service/mod.ts";
 import type { Context } from "../context.ts";
+import { ageRecipientOption, clearTextOption, encryptionFor } from "../backup/age_keys.ts";
 import { connectEtcd, etcdCommand } from "../backup/etcd_connect.ts";
 import { EtcdCompactedError, EtcdReader } from "../backup/etcd_data.ts";
 import { readEtcdUsers } from "../backup/etcd_users.ts";
@@ -43,14 +45,18 @@ export function backupEtcdCommand(context: Context) {
       "<target>",
       `a directory, or a new file that ends in ${BACKUP_SUFFIX}; s3://… for object storage`,
     )
+    .addOption(ageRecipientOption())
+    .addOption(clearTextOption())
     .addHelpText("after", EPILOGUE)
     .action(async (target, options) => {
+      const encryption = await encryptionFor(context, options);
       const etcd = await connectEtcd(context, options);
       await runInterruptibly(context, "nothing was written", async (signal) => {
         try {
           await saveRepeatedly(context, etcd, {
-            ...await openBackupDestination(context, target, { signal }),
+            ...await openBackupDestination(context, target, { signal, encryption }),
             signal,
+            encryption,
           });
         } finally {
           etcd.close();
@@ -84,7 +90,8 @@ async function save(context: Context, etcd: EtcdClient, place: Destination): Pro
   const { revision, timeMs: atMs } = data;
   counter.itemsTotal = data.size;
   const id = hex(hash.sha256(utf8(data.source)));
-  const name = place.name || backupName({ cluster: "etcd", id, revision, atMs });
+  const name = place.name ||
+    storedName(backupName({ cluster: "etcd", id, revision, atMs }), place.encryption);
   const foreign = await unlessAborted(readEtcdUsers(etcd), place.signal);
   const imported = foreign.ok
     ? importUsers(foreign.value, { ...context.ports, revision, timeMs: atMs })

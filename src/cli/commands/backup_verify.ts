@@ -42,6 +42,8 @@ Examples:
   ssh store "cat shop.snap.gz" | keva backup verify -`;
 
 const BY_CHECKSUM = "With --age-identity, the data is checked too.";
+/** A full backup and a change file. */
+const FILES_IN_PROGRESS_MAX = 2;
 const FAULTS_SHOWN_MAX = 10;
 
 export function verifyCommand(context: Context) {
@@ -105,10 +107,11 @@ async function verifyPlace(
     const [unchecked, ...more] = found.unchecked;
     if (unchecked !== undefined) {
       const others = more.length > 0 ? ` and ${more.length} more` : "";
-      warn(
-        context,
-        `left out for lack of a checksum file or --age-identity: ${unchecked}${others}`,
-      );
+      const text = `left out for lack of a checksum file or --age-identity: ${unchecked}${others}`;
+      // In a bucket, a running cluster writes the checksum file some time after its file.
+      if (store.location.startsWith("s3://") && more.length < FILES_IN_PROGRESS_MAX) {
+        warn(context, text);
+      } else faults.push(text);
     }
     warnOfLaterBackup(context, files);
     faults.push(...found.faults);

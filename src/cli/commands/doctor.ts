@@ -20,8 +20,8 @@ import { connectionWords } from "../io/connection_flags.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 
 const EPILOGUE = `
-It checks leader, links, addresses, disks, memory, open files, clocks, certificates, backups, upgrades
-and the number of voters, and needs no quorum. It changes nothing, and takes the permission inspect.
+It checks leader, links, addresses, disks, memory, open files, clocks, certificates, backups, upgrades,
+rollouts and the number of voters. It needs no quorum, changes nothing, and takes the permission inspect.
 
 The exit codes are those of monitoring plugins: 0 no problem or only hints, 1 warning, 2 critical (also
 if no node answers, and for wrong usage), 3 unknown, as when the token is refused.

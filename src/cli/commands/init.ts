@@ -18,8 +18,12 @@ import {
 import { loginInvitationText } from "../connect/login_invitation.ts";
 import type { Context } from "../context.ts";
 import { ageIdentityOption } from "../backup/age_keys.ts";
-import { atOption, clusterIdOption, momentText, type PlaceFlags } from "../backup/backup_place.ts";
-import { restoreConfiguredNode } from "../backup/restore_directory.ts";
+import { atOption, clusterIdOption, momentText } from "../backup/backup_place.ts";
+import {
+  restoreConfiguredNode,
+  type RestoreFlags,
+  reviveRevokedOption,
+} from "../backup/restore_directory.ts";
 import { itemCountText } from "../io/counter.ts";
 import { warn } from "../io/messages.ts";
 import { addressesText, serveCommandText } from "../io/new_node_text.ts";
@@ -61,6 +65,7 @@ const RESTORE_FLAGS = {
   "--at": "at",
   "--cluster-id": "clusterId",
   "--age-identity": "ageIdentity",
+  "--revive-revoked": "reviveRevoked",
 };
 
 export function initCommand(context: Context) {
@@ -85,6 +90,7 @@ export function initCommand(context: Context) {
     .addOption(clusterIdOption())
     .addOption(ageIdentityOption())
     .addOption(afterRevisionOption())
+    .addOption(reviveRevokedOption())
     .option("--no-serve", "end after printing, so that a service manager can start the node")
     .addOption(settingOverrideOption())
     .addHelpText("after", EPILOGUE)
@@ -143,7 +149,7 @@ function printCluster(
 async function restore(
   context: Context,
   config: Config,
-  { from, afterRevision, ...flags }: PlaceFlags & InitSource & { from: string },
+  { from, afterRevision, ...flags }: RestoreFlags & InitSource & { from: string },
 ): Promise<string> {
   const request = { argument: from, asConfigured: true, afterRevision, flags };
   const { size, revision, moment } = await restoreConfiguredNode(context, config, request);

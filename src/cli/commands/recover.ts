@@ -4,7 +4,13 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import { BACKUP_SUFFIX, checkBackup, pathInStore } from "../../backup/mod.ts";
+import {
+  BACKUP_SUFFIX,
+  checkBackup,
+  ENCRYPTED_SUFFIX,
+  pathInStore,
+  storedRecipients,
+} from "../../backup/mod.ts";
 import {
   CommandError,
   listText,
@@ -22,6 +28,12 @@ import {
   singleNodeConfig,
 } from "../../setup/mod.ts";
 import type { Context } from "../context.ts";
+import {
+  ageRecipientOption,
+  clearTextOption,
+  encryptionFor,
+  encryptionOfCluster,
+} from "../backup/age_keys.ts";
 import {
   type BackupToSave,
   encodeStateAsBackup,
@@ -44,6 +56,8 @@ another history.
 With a file, the result is a backup: restore it for all nodes of the new cluster, see "keva restore". With
 a directory, it is the data directory of a new cluster with a single node. It gets the node.key of the old
 directory, and its keva.toml if that lists no other node, as after "keva init" or "keva join".
+
+The file is encrypted like the cluster's other backups.
 
 A damaged value is taken from another directory. Other damage is refused. With --salvage, the data is used
 up to the first write that cannot be read, items whose values no directory has are left out, and the output
@@ -71,15 +85,21 @@ export function recoverCommand(context: Context) {
     )
     .option("--cluster-name <name>", "the name of the cluster, which is asked for otherwise")
     .option("--salvage", "use the sound parts of damaged directories, although writes may be lost")
+    .addOption(ageRecipientOption())
+    .addOption(clearTextOption())
     .addHelpText("after", EPILOGUE)
-    .action(async (given, { clusterName, to, salvage, workingDirectory }) => {
+    .action(async (given, { clusterName, to, salvage, workingDirectory, ...flags }) => {
       const named = [...given, workingDirectory ?? []].flat();
       const directories = named.length > 0 ? named : [onlyLocalDirectory(context) ?? []].flat();
       if (directories.length === 0) throw usageError("name the data directories that are left");
       const target = checkedPathFromFlagOrEnv(context, { flag: "--to", given: to }) as string;
-      const file = target.endsWith(BACKUP_SUFFIX)
-        ? await openBackupDestination(context, target)
-        : undefined;
+      const isFile = ["", ENCRYPTED_SUFFIX].some((end) => target.endsWith(BACKUP_SUFFIX + end));
+      const chosen = await encryptionFor(context, flags);
+      if (chosen !== undefined && !isFile) {
+        throw usageError(
+          `--age-recipient and --clear-text are for a ${BACKUP_SUFFIX} file in --to`,
+        );
+      }
       const { ports } = context;
       const opened = openRecovery({ ports, paths: directories, maySalvage: salvage });
       if (!opened.ok) throw new CommandError(printableText(opened.error.reason));
@@ -93,6 +113,7 @@ export function recoverCommand(context: Context) {
           if (!state.ok) throw new CommandError(printableText(state.error.reason));
           return state.value;
         });
+        const file = isFile ? await destinationOf(context, loaded, { target, chosen }) : undefined;
         report(context, recovery, loaded);
         const name = clusterName ?? await askClusterName(context, "nothing was recovered");
         if (!recovery.isNamed(name)) {
@@ -107,9 +128,11 @@ export function recoverCommand(context: Context) {
           }
           await toFile(context, loaded, { ...file, signal });
           const path = pathInStore(file.store, file.name);
+          const source = shellPath(path) +
+            (file.encryption?.recipients.length ? " --age-identity KEY_FILE" : "");
           const step = singleNodeConfig(context, old, node) === undefined
-            ? `restore it for all nodes of the new one: keva restore ${shellPath(path)}`
-            : `make a new one, which the other machines join: keva init --from ${shellPath(path)}`;
+            ? `restore it for all nodes of the new one: keva restore ${source}`
+            : `make a new one, which the other machines join: keva init --from ${source}`;
           context.stdout.write(`Only if the old cluster is given up, ${step}\n`);
         });
         context.stdout.write(
@@ -121,6 +144,15 @@ export function recoverCommand(context: Context) {
         recovery.close();
       }
     });
+}
+
+async function destinationOf(
+  context: Context,
+  { state }: RecoveredState,
+  { target, chosen }: { readonly target: string; readonly chosen: BackupToSave["encryption"] },
+): Promise<Omit<BackupToSave, "chunks" | "signal">> {
+  const encryption = chosen ?? encryptionOfCluster(context, storedRecipients(state));
+  return { ...await openBackupDestination(context, target, { encryption }), encryption };
 }
 
 function report({ stdout }: Context, recovery: Recovery, loaded: RecoveredState): void {
@@ -142,8 +174,8 @@ function report({ stdout }: Context, recovery: Recovery, loaded: RecoveredState)
   if (lostValues !== undefined) lines.push(...lostValueLines(lostValues, state.applied));
   if (areRecordsLost) {
     lines.push(
-      "The settings, tokens and policy of the cluster are lost. A cluster without a policy is open " +
-        "to all, so keep clients away from the restored one until you have set them again.",
+      "The settings, tokens and policy of the cluster are lost. Unless keva.toml requires credentials, " +
+        "it is open to all, so keep clients away from the restored one until you have set them again.",
     );
   }
   const losses = [

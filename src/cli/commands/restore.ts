@@ -23,7 +23,11 @@ import {
 import type { Context } from "../context.ts";
 import { ageIdentityOption } from "../backup/age_keys.ts";
 import { atOption, clusterIdOption, momentText } from "../backup/backup_place.ts";
-import { restoreConfiguredNode, type RestoredMoment } from "../backup/restore_directory.ts";
+import {
+  restoreConfiguredNode,
+  type RestoredMoment,
+  reviveRevokedOption,
+} from "../backup/restore_directory.ts";
 import { withLocalConfig } from "../connect/local_nodes.ts";
 import { itemCountText } from "../io/counter.ts";
 import {
@@ -47,6 +51,9 @@ Nothing is restored over existing data. Items, tokens, policy and remembered req
 continue 1,000,000,000,000 higher, and watches from before get a reset. If the cluster has been restored
 since this backup was made, give --after-revision, or its revisions are used a second time.
 
+What later backups in the same directory or bucket show as revoked stays revoked, and is listed. Nodes for
+which these lists differ do not form a cluster, so restore all from one location, with the old nodes stopped.
+
 Examples:
   keva restore shop.snap --node-identity host1
   zstd -dc shop.snap.zst | keva restore - --node-identity host1
@@ -69,6 +76,7 @@ export function restoreCommand(context: Context) {
       "let the nodes in keva.toml bootstrap the cluster, also one that had joined",
     )
     .addOption(afterRevisionOption())
+    .addOption(reviveRevokedOption())
     .addOption(settingOverrideOption())
     .addHelpText("after", EPILOGUE)
     .action(async (path, given) => {
@@ -83,7 +91,7 @@ export function restoreCommand(context: Context) {
         afterRevision: options.afterRevision,
       });
       context.stdout.write(
-        resultText(context, config, { ...restored, afterRevision: options.afterRevision }),
+        resultText(context, config, { ...given, ...restored }),
       );
     });
 }
@@ -102,7 +110,7 @@ function checkHasConfig(context: Context, flags: NodeSelectionFlags, backup: str
 function resultText(
   context: Context,
   config: Config,
-  restored: RestoredMoment & { readonly afterRevision: number | undefined },
+  restored: RestoredMoment & { readonly afterRevision?: number; readonly reviveRevoked?: true },
 ): string {
   const { self: { identity: self }, cluster: { name }, workingDirectory } = config;
   const { size, revision, founders, returning, leftOut, moment, afterRevision } = restored;
@@ -113,7 +121,8 @@ function resultText(
   const again = (moment ? `with --at ${moment.revision}` : "the same file") +
     (afterRevision === undefined
       ? ""
-      : ` ${moment ? "and" : "with"} --after-revision ${afterRevision}`);
+      : ` ${moment ? "and" : "with"} --after-revision ${afterRevision}`) +
+    (restored.reviveRevoked ? ", with --revive-revoked," : "");
   const lines = [
     founders.includes(self)
       ? `Restored ${itemCountText(size)} to ${path}, for ${self} of the new cluster ${name}.`

@@ -2,6 +2,8 @@
 
 import {
   type ByteReader,
+  ByteWriter,
+  concat,
   decode,
   DecodeError,
   err,
@@ -26,6 +28,7 @@ import {
   OWNED_LEASES_BLOCK_TAG,
   PLACED_ITEMS_BLOCK_TAG,
   PLACED_VERSIONED_ITEMS_BLOCK_TAG,
+  recordBlocks,
   RECORDS_BLOCK_TAG,
   REQUEST_EVICTION_BLOCK_TAG,
   REQUESTS_BLOCK_TAG,
@@ -40,7 +43,7 @@ import { readRequestName } from "../requests.ts";
 import { CheckpointReader } from "./checkpoint_reader.ts";
 import { type ItemVisitor, SnapshotSummary } from "./summary.ts";
 import { KvState } from "../store.ts";
-import type { Item, RecordSource } from "../types.ts";
+import type { Item, RecordSource, StateRecord } from "../types.ts";
 
 /** What a snapshot is decoded into: the full state, or only a summary of it. */
 type SnapshotDataTarget =
@@ -165,11 +168,7 @@ export class SnapshotDataReader<T extends SnapshotDataTarget> {
     if (this.#data.records.size + count > limits.recordsMax) {
       throw new DecodeError(`${count} records are too many`);
     }
-    for (let read = 0; read < count; read++) {
-      const { of, name } = readRecordName(reader);
-      const revision = reader.u64();
-      this.#data.records.set({ kind: of, name, revision, body: readRecordBody(reader).slice() });
-    }
+    for (let read = 0; read < count; read++) this.#data.records.set(readRecord(reader));
   }
 
   #readExpiries(reader: ByteReader): void {
@@ -209,6 +208,11 @@ export class SnapshotDataReader<T extends SnapshotDataTarget> {
       this.#data.requests.restore(reader.since(start));
     }
   }
+}
+
+function readRecord(reader: ByteReader): StateRecord {
+  const { of: kind, name } = readRecordName(reader);
+  return { kind, name, revision: reader.u64(), body: readRecordBody(reader).slice() };
 }
 
 type SalvagedSnapshotData = {
@@ -273,12 +277,20 @@ export class SnapshotLoader {
   }
 }
 
+/** The records that a copy leaves out, and those that it adds. One that is replaced is in both. */
+export type RecordChanges = {
+  readonly removed: readonly Pick<StateRecord, "kind" | "name">[];
+  readonly added: readonly StateRecord[];
+};
+
 /** Checks and copies a snapshot for a new cluster, whose revisions continue after `applied`. */
 export class SnapshotDataCopy {
   readonly #reader: SnapshotDataReader<SnapshotSummary>;
   readonly #applied: number;
+  readonly #changes: RecordChanges;
 
-  constructor(hash: Hash, applied: number) {
+  constructor(hash: Hash, applied: number, changes: RecordChanges = { removed: [], added: [] }) {
+    this.#changes = changes;
     this.#reader = new SnapshotDataReader(new SnapshotSummary(hash));
     this.#applied = applied;
   }
@@ -287,6 +299,7 @@ export class SnapshotDataCopy {
   block(bytes: Uint8Array): Result<Uint8Array, string> {
     const read = this.#reader.block(bytes);
     if (!read.ok) return read;
+    if (bytes[0] === RECORDS_BLOCK_TAG) return this.#withoutRemoved(bytes);
     return ok(bytes[0] === HEADER_BLOCK_TAG ? headerWithApplied(this.#applied, bytes) : bytes);
   }
 
@@ -297,7 +310,27 @@ export class SnapshotDataCopy {
     const summary = finished.value;
     const { applied, size } = summary;
     summary.applied = this.#applied;
-    return ok({ applied, size, digest: summary.digest(), records: summary.recordSource });
+    const added = this.#changes.added.map((one) => ({
+      ...one,
+      revision: Math.min(one.revision, this.#applied),
+    }));
+    for (const { kind, name } of this.#changes.removed) summary.records.delete(kind, name, applied);
+    for (const record of added) summary.records.set(record);
+    const lastBlocks = Array.from(recordBlocks(added), (block) => concat(block).slice());
+    const records = summary.recordSource;
+    return ok({ applied, size, digest: summary.digest(), records, lastBlocks });
+  }
+
+  #withoutRemoved(block: Uint8Array): Result<Uint8Array, string> {
+    const removed = new Set(this.#changes.removed.map(({ kind, name }) => `${kind} ${name}`));
+    return decode(block.subarray(1), (reader) => {
+      const kept = Array.from({ length: reader.u32() }, () => {
+        const start = reader.offset;
+        const { kind, name } = readRecord(reader);
+        return removed.has(`${kind} ${name}`) ? [] : [reader.since(start)];
+      }).flat();
+      return new ByteWriter().u8(RECORDS_BLOCK_TAG).u32(kept.length).raw(concat(kept)).finish();
+    });
   }
 }
 
@@ -309,6 +342,8 @@ type CopiedSnapshotData = {
   /** The digest of the copy. */
   readonly digest: string;
   readonly records: RecordSource;
+  /** The blocks with which the copy ends. */
+  readonly lastBlocks: Uint8Array[];
 };
 
 /** Supplies the verified blocks of a snapshot, and its digest once all blocks were read. */

@@ -6,6 +6,7 @@
 
 import {
   BACKUP_CLEANUP_TIMEOUT_MS,
+  type Encryption,
   keysIdOf,
   ScheduledBackupManager,
   type ScheduledBackupSettings,
@@ -26,9 +27,11 @@ import { KnownBackup } from "./known_backup.ts";
 import { LocationCheck } from "./location_check.ts";
 import { BackupMaker } from "./maker.ts";
 import { MissingBackup } from "./missing_backup.ts";
+import type { BackupRecipients } from "./recipients.ts";
 import { BackupSchedule } from "./schedule.ts";
 
 type Context = NodeContext & {
+  readonly recipients: BackupRecipients;
   readonly snapshots: Snapshots;
   readonly retention: LogRetention;
   readonly time: ClusterTime;
@@ -53,7 +56,8 @@ const CLOSE_TIMEOUT_MS = BACKUP_CLEANUP_TIMEOUT_MS + 250;
 export class Backups {
   readonly continuous: ContinuousBackup | undefined;
   readonly #context: Context;
-  readonly #settings: Pick<BackupStatus, "everyMs" | "keepMs" | "location" | "keysId">;
+  readonly #settings: Pick<BackupStatus, "everyMs" | "keepMs" | "location">;
+  readonly #keysId: () => string | undefined;
   readonly #keeper: ScheduledBackupManager;
   readonly #known: KnownBackup;
   readonly #check: LocationCheck;
@@ -66,7 +70,11 @@ export class Backups {
 
   constructor(context: Context, plan: ScheduledBackupSettings) {
     const { log, directory, node: { ports: { hash }, clusterName: cluster } } = context;
-    const keysId = keysIdOf(plan.encryption, hash);
+    const { recipients } = context;
+    const encryption = (): Encryption | undefined =>
+      plan.age &&
+      { age: plan.age, recipients: recipients.chosen ?? [], refusal: recipients.refusal };
+    const keysId = this.#keysId = () => keysIdOf(encryption(), hash);
     const origin = () => context.origin() as string;
     const backupId = () => backupIdOf(context.state(), origin());
     const nowMs = () => {
@@ -78,10 +86,10 @@ export class Backups {
       everyMs: plan.everyMs,
       keepMs: [plan.keep.allMs, plan.keep.daysMs, plan.keep.monthsMs],
       location: plan.store.location,
-      ...keysId !== undefined && { keysId },
     };
     const keeper = this.#keeper = new ScheduledBackupManager({
       plan,
+      encryption,
       hash,
       log,
       cluster,
@@ -97,7 +105,6 @@ export class Backups {
       keeper,
       known,
       location: plan.store.location,
-      isEncrypting: keysId !== undefined,
     });
     this.#maker = new BackupMaker(context, { keeper, known, keysId, nowMs });
     const onRecovered = () => this.#schedule.retryNow();
@@ -113,6 +120,7 @@ export class Backups {
       ? undefined
       : new ContinuousBackup(context, {
         plan,
+        encryption,
         keeper,
         last: () => known.last,
         backupId,
@@ -137,8 +145,10 @@ export class Backups {
     const { last } = this.#known;
     const [continuous, { sought }] = [this.continuous?.status, this.#missing];
     const isFullOnly = !this.continuous && this.#context.state().level >= CHANGES_FORMAT_LEVEL;
+    const keysId = this.#keysId();
     return {
       ...this.#settings,
+      ...keysId !== undefined && { keysId },
       ...isFullOnly && { isFullOnly },
       ...continuous && { continuous },
       ...last && { last },

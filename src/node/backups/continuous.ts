@@ -3,7 +3,7 @@
  * the next leader, so each delays the deletion of log entries that are not backed up yet.
  */
 
-import { ChangeKeeper, StoreError } from "../../backup/mod.ts";
+import { ChangeKeeper, type Encryption, StoreError } from "../../backup/mod.ts";
 import { CHANGES_FORMAT_LEVEL, untilDeadline } from "../../base/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import type { ContinuousBackupStatus, LastBackup } from "../../wire/mod.ts";
@@ -16,6 +16,7 @@ type Context = NodeContext & { readonly time: ClusterTime; readonly retention: L
 
 type Options = Pick<ChangeWriterOptions, "plan" | "keeper" | "nowMs" | "missing" | "onShared"> & {
   readonly last: () => LastBackup | undefined;
+  readonly encryption: () => Encryption | undefined;
   readonly backupId: () => string;
   readonly locationOf: (member: NodeId) => Promise<string | undefined>;
   /** Called when the store works again after a failure. */
@@ -54,8 +55,7 @@ export class ContinuousBackup {
 
   constructor(context: Context, options: Options) {
     const { ports: { hash }, clusterName: cluster } = context.node;
-    const { store, encryption } = options.plan;
-    const { backupId } = options;
+    const { plan: { store }, encryption, backupId } = options;
     this.#context = context;
     this.#options = options;
     const pause = this.#pause;

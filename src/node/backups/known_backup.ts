@@ -4,13 +4,16 @@
  * level 1, which has no settings, nodes learn them from each other and from the backup store.
  */
 
-import { ENCRYPTED_SUFFIX, type ScheduledBackupManager } from "../../backup/mod.ts";
-import { fromUtf8, hex, limits, SETTINGS_FORMAT_LEVEL, utf8 } from "../../base/mod.ts";
+import {
+  ENCRYPTED_SUFFIX,
+  LAST_BACKUP_RECORD,
+  lastBackupFields,
+  type ScheduledBackupManager,
+} from "../../backup/mod.ts";
+import { hex, limits, SETTINGS_FORMAT_LEVEL, utf8 } from "../../base/mod.ts";
 import type { LastBackup } from "../../wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import { backupIdOf } from "./backup_id.ts";
-
-const RECORD = { of: "setting", name: "backup" } as const;
 
 export class KnownBackup {
   readonly #context: NodeContext;
@@ -84,7 +87,7 @@ export class KnownBackup {
     const body = utf8(
       JSON.stringify({ cluster: this.#clusterId, ...last, ...wasShared && { wasShared } }),
     );
-    const mutations = [{ kind: "setRecord", ...RECORD, body }] as const;
+    const mutations = [{ kind: "setRecord", ...LAST_BACKUP_RECORD, body }] as const;
     // A failure is ignored, because the leader's next periodic check tries again.
     await execute({ checks: [], mutations }, clock.now() + limits.requestTimeoutMs);
   }
@@ -104,9 +107,7 @@ export class KnownBackup {
   }
 
   get #record(): Record<string, unknown> {
-    const record = this.#context.state().record(RECORD.of, RECORD.name);
-    const text = record && fromUtf8(record.body);
-    return text?.ok ? JSON.parse(text.value) : {};
+    return lastBackupFields(this.#context.state());
   }
 
   /**

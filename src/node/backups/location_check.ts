@@ -7,12 +7,14 @@ import type { ScheduledBackupManager } from "../../backup/mod.ts";
 import type { BackupStatus } from "../../wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { KnownBackup } from "./known_backup.ts";
+import type { BackupRecipients } from "./recipients.ts";
+
+type Context = NodeContext & { readonly recipients: BackupRecipients };
 
 type Options = {
   readonly keeper: ScheduledBackupManager;
   readonly known: KnownBackup;
   readonly location: string;
-  readonly isEncrypting: boolean;
 };
 type Found = Pick<BackupStatus, "accessProblem" | "isUnchecked" | "isLessEncrypted" | "damaged">;
 
@@ -23,16 +25,16 @@ const ANSWER_MS_MAX = 20_000;
 const EMPTY = "the directory has none of the cluster's backups, so it may not be mounted";
 
 export class LocationCheck {
-  readonly #context: NodeContext;
+  readonly #context: Context;
   readonly #options: Options;
   #problem: string | undefined;
-  #isLessEncrypted = false;
+  #hasEncrypted = false;
   #checkedAt = -Infinity;
   #runningSince = Infinity;
   /** An empty directory is normal until the nodes share one, and after `backup.to` has changed. */
   #expectsFiles = false;
 
-  constructor(context: NodeContext, options: Options) {
+  constructor(context: Context, options: Options) {
     this.#context = context;
     this.#options = options;
   }
@@ -44,14 +46,15 @@ export class LocationCheck {
     return {
       ...problem && { accessProblem: problem },
       ...this.#checkedAt === -Infinity && { isUnchecked: true },
-      ...this.#isLessEncrypted && { isLessEncrypted: true },
+      ...this.#hasEncrypted && this.#context.recipients.chosen === undefined &&
+        { isLessEncrypted: true },
       ...damaged && { damaged },
     };
   }
 
   async runIfDue({ isSavingStuck }: { readonly isSavingStuck: boolean }): Promise<void> {
-    const { clock, log } = this.#context;
-    const { keeper, known, location, isEncrypting } = this.#options;
+    const { clock } = this.#context;
+    const { keeper, known, location } = this.#options;
     const isTroubled = isSavingStuck || Object.keys(this.status).length > 0;
     const dueAt = this.#checkedAt + INTERVAL_MS[isTroubled ? "troubled" : "sound"];
     const expectsFiles = known.wasShared && known.isLastIn(location);
@@ -63,12 +66,6 @@ export class LocationCheck {
     [this.#checkedAt, this.#runningSince] = [clock.now(), Infinity];
     if (!found.ok) this.#problem = found.error;
     else this.#problem = this.#expectsFiles && found.value.isEmpty ? EMPTY : undefined;
-    if (!found.ok || isEncrypting) return;
-    if (found.value.hasEncrypted && !this.#isLessEncrypted) {
-      log.warn(
-        "new backups are not encrypted, unlike others in their location; set backup.age_recipients",
-      );
-    }
-    this.#isLessEncrypted = found.value.hasEncrypted;
+    if (found.ok) this.#hasEncrypted = found.value.hasEncrypted;
   }
 }

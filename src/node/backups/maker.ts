@@ -1,6 +1,6 @@
 /** Makes a full backup when the leader has chosen this node, and then deletes old ones. */
 
-import { type ScheduledBackupManager, StoreError } from "../../backup/mod.ts";
+import { type ScheduledBackupManager, SET_RECIPIENTS, StoreError } from "../../backup/mod.ts";
 import { err, limits } from "../../base/mod.ts";
 import type { SnapshotReader } from "../../storage/mod.ts";
 import type { BackupStatus } from "../../wire/mod.ts";
@@ -12,8 +12,10 @@ import type { Snapshots } from "../snapshots/snapshots.ts";
 import type { ClusterTime } from "../time/cluster_time.ts";
 import { leaveOtherHistory } from "./backup_id.ts";
 import type { KnownBackup } from "./known_backup.ts";
+import type { BackupRecipients } from "./recipients.ts";
 
 type Context = NodeContext & {
+  readonly recipients: BackupRecipients;
   readonly snapshots: Snapshots;
   readonly time: ClusterTime;
   readonly memory: MemoryReleaseScheduler;
@@ -22,7 +24,7 @@ type Context = NodeContext & {
 type Options = {
   readonly keeper: ScheduledBackupManager;
   readonly known: KnownBackup;
-  readonly keysId: string | undefined;
+  readonly keysId: () => string | undefined;
   readonly nowMs: () => number;
 };
 
@@ -95,7 +97,7 @@ export class BackupMaker {
     if (made.ok) {
       const ms = Math.round(clock.now() - startedAt);
       log.info("backup made", { path: made.value.path, revision: made.value.revision, ms });
-      known.learn({ ...made.value, by: self, keysId });
+      known.learn({ ...made.value, by: self, keysId: keysId() });
     } else log.error("backup failed", { reason: made.error.reason });
     // Old backups are deleted after a failure too, because a full disk may be the reason.
     if (!this.#isClosed && time.isKnown) {
@@ -130,6 +132,8 @@ export class BackupMaker {
     if (!current.ok) return err({ reason: current.error.reason });
     const listed = await keeper.list(known.last);
     if (!listed.ok) return listed;
+    const refusal = await this.#clearTextRefusal();
+    if (refusal !== undefined) return err({ reason: refusal });
     const checked = await leaveOtherHistory(this.#context, listed.value);
     const snapshot = checked.ok ? await snapshots.upToDate() : checked;
     if (!snapshot.ok) return err({ reason: snapshot.error });
@@ -142,6 +146,16 @@ export class BackupMaker {
     } finally {
       reader.close();
     }
+  }
+
+  /** A backup that was decrypted by hand, or is of 0.4.0, may not say that its cluster encrypted. */
+  async #clearTextRefusal(): Promise<string | undefined> {
+    const { keeper, known } = this.#options;
+    if (known.last !== undefined || this.#context.recipients.chosen !== undefined) return undefined;
+    const found = await keeper.inspect();
+    if (!found.ok) return found.error;
+    if (!found.value.hasEncrypted) return undefined;
+    return `the backup location has encrypted backups of a cluster with this name; ${SET_RECIPIENTS}`;
   }
 
   async *#bytesOf(reader: SnapshotReader): AsyncGenerator<Uint8Array, void, void> {

@@ -4,6 +4,7 @@
  * cases two nodes make a backup at once, which does no harm.
  */
 
+import { SET_RECIPIENTS } from "../../backup/mod.ts";
 import { memberIds, type NodeId } from "../../raft/mod.ts";
 import type { BackupStatus, NodeStatus } from "../../wire/mod.ts";
 import type { ClusterTime } from "../time/cluster_time.ts";
@@ -12,12 +13,13 @@ import type { NodeContext } from "../core/context.ts";
 import type { ContinuousBackup } from "./continuous.ts";
 import type { KnownBackup } from "./known_backup.ts";
 import type { MissingBackup } from "./missing_backup.ts";
+import type { BackupRecipients } from "./recipients.ts";
 
-type Context = NodeContext & { readonly time: ClusterTime };
+type Context = NodeContext & { readonly time: ClusterTime; readonly recipients: BackupRecipients };
 
 type Options = {
   readonly everyMs: number;
-  readonly keysId: string | undefined;
+  readonly keysId: () => string | undefined;
   readonly known: KnownBackup;
   readonly missing: MissingBackup;
   readonly continuous: ContinuousBackup | undefined;
@@ -101,6 +103,12 @@ export class BackupSchedule {
     const all = await Promise.all(memberIds(raft.membership).map(ask));
     if (raft.role !== "leader" || !this.#isDue) return;
     const nodes = all.filter((status) => status !== undefined);
+    // That node has not stored its keys yet, or has a version that never does.
+    const encrypting = nodes.find(({ backup }) => backup?.keysId !== undefined);
+    if (encrypting !== undefined && this.#context.recipients.chosen === undefined) {
+      this.#problem = `${encrypting.id} encrypts backups, unlike the leader; ${SET_RECIPIENTS}`;
+      return;
+    }
     const running = nodes.find(({ backup }) => backup?.job?.isRunning);
     const by = running?.id ?? this.#choose(nodes);
     const id = running?.backup?.job?.id ?? `${raft.status.term}.${++this.#taskCount}`;
@@ -120,7 +128,7 @@ export class BackupSchedule {
     const isOld = ageMs >= everyMs || ageMs < 0;
     // An unscheduled full backup is needed if there is none yet, or the continuous backup asks for
     // one. New encryption keys also call for one, so that a restore does not need the old keys.
-    const isNeeded = last === undefined || last.keysId !== keysId || continuous?.needsFullBackup;
+    const isNeeded = last === undefined || last.keysId !== keysId() || continuous?.needsFullBackup;
     const [now, { any, scheduled, extra, replacement }] = [clock.now(), this.#notBefore];
     return now >= any && (
       (isOld && now >= scheduled) || (isNeeded === true && now >= extra) ||
@@ -143,7 +151,7 @@ export class BackupSchedule {
     if (missing.hasMoved && !this.#failed.has(self)) return self;
     const able = nodes.filter((status) =>
       status.id === self ||
-      (status.backup !== undefined && status.backup.keysId === keysId &&
+      (status.backup !== undefined && status.backup.keysId === keysId() &&
         checkReadiness(status, raft.commit - LAG_MAX) === null)
     );
     if (able.every(({ id }) => this.#failed.has(id))) this.#failed.clear();

@@ -1,6 +1,6 @@
 /** The options of a node. */
 
-import type { ScheduledBackupSettings } from "../../backup/mod.ts";
+import type { Recipients, ScheduledBackupSettings } from "../../backup/mod.ts";
 import {
   type Address,
   assert,
@@ -114,6 +114,8 @@ export type NodeOptions = {
   };
   /** Absent: there are no scheduled backups. */
   readonly backup?: ScheduledBackupSettings;
+  /** For whom backups are encrypted. Absent: as the cluster's record says. */
+  readonly backupRecipients?: Recipients | undefined;
   /** Called with the progress of loading at startup, once the data directory is locked. */
   readonly onLoad?: (part: "log" | "snapshot", step: StartupLoadProgress) => void;
   /**

@@ -181,10 +181,9 @@ async function prepare(
   await checkNodeCanStart(context, config);
   const begun = readInitState(context, directory)?.from;
   if (begun !== undefined && from === undefined) {
-    options.warn(
-      `the restore from ${
-        printableText(begun)
-      } was not finished, and without --from the cluster begins empty`,
+    throw new CommandError(
+      `the restore from ${printableText(begun)} was not finished; repeat it with --from, or use ` +
+        "another --working-directory for an empty cluster",
     );
   }
   await writeTextFile(context, draftFile, text);

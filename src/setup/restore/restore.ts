@@ -30,7 +30,7 @@ import {
   restoreDataDirectory,
   type RestoredRole,
 } from "../../storage/mod.ts";
-import type { RecordSource } from "../../kv/mod.ts";
+import type { RecordChanges, RecordSource } from "../../kv/mod.ts";
 
 export type RestoreOptions = RestoreConfig & {
   readonly ports: Pick<Ports, "clock" | "disk" | "hash" | "random">;
@@ -43,6 +43,8 @@ export type RestoreOptions = RestoreConfig & {
   readonly afterRevision?: number | undefined;
   /** Why this node must not bootstrap the new cluster, if only the backup tells whether it would. */
   readonly refusalAsFounder?: string | undefined;
+  /** How the records of the new cluster differ from those of the backup. */
+  readonly changes?: RecordChanges | undefined;
   /** Awaited after each block of the backup. If it throws, the files written so far are removed. */
   readonly pause: (blockBytes: number) => Promise<void>;
   /** Called after a failure with each file that could not be removed. */
@@ -54,6 +56,8 @@ export type RestoredNode = RestoredMembers & {
   readonly size: number;
   /** The revision after which the new cluster continues. */
   readonly revision: number;
+  /** The revision of the backup. */
+  readonly from: number;
   /** Whether the backup has tokens or client certificates. */
   readonly hasCredentials: boolean;
 };
@@ -67,7 +71,8 @@ export async function restoreNode(
   options: RestoreOptions,
   backup: RestorableBackup,
 ): Promise<Result<RestoredNode, StartError>> {
-  const { ports, self, clusterName, members, directory, pause, onLeft = () => {} } = options;
+  const { ports, self, clusterName, members, directory, changes, pause, onLeft = () => {} } =
+    options;
   const { hash } = ports;
   return await readBackup(backup, async (reader) => {
     const { index, term } = reader.head.ref.position;
@@ -77,10 +82,16 @@ export async function restoreNode(
       return refused(`revision ${last} is too high to continue from; use keva import`);
     }
     const cluster = clusterId(hash, clusterName);
-    const epoch = epochOf(hash, reader, { digest: backup.digest, last });
+    const epoch = epochOf(hash, reader, { digest: backup.digest, last, changes });
     const place = { ...ports, path: directory, cluster, epoch, node: self };
     const ref = { position: { index: revision, term }, membership: bootstrapMembership(members) };
-    const snapshotData = new BackupToSnapshotConverter(reader, { backup, revision, hash, pause });
+    const snapshotData = new BackupToSnapshotConverter(reader, {
+      backup,
+      revision,
+      changes,
+      hash,
+      pause,
+    });
     const oldRegistry = () =>
       snapshotData.records ? storedRegistry(snapshotData.records, hex(reader.head.cluster)) : null;
     const restored = await restoreDataDirectory(place, {
@@ -95,7 +106,7 @@ export async function restoreNode(
       const hasCredentials = snapshotData.records !== undefined &&
         holdsCredentials(snapshotData.records);
       return known.ok
-        ? ok({ ...known.value, size: snapshotData.size, revision, hasCredentials })
+        ? ok({ ...known.value, size: snapshotData.size, revision, from: index, hasCredentials })
         : refused(known.error);
     }
     const { error } = restored;
@@ -134,14 +145,21 @@ function refused(reason: string): Result<never, BackupFault> {
 /**
  * Computes the epoch, an id that keeps nodes of the old cluster out of the new one, even if both
  * have the same name. It is made from the backup, so all nodes that are restored from one backup
- * have the same epoch, unless they continue after different revisions.
+ * have the same epoch, unless they continue after different revisions or with different records.
  */
 function epochOf(
   hash: Hash,
   { head }: BackupReader,
-  { digest, last }: { readonly digest: string; readonly last: number },
+  { digest, last, changes }: Pick<RestoreOptions, "changes"> & {
+    readonly digest: string;
+    readonly last: number;
+  },
 ): Uint8Array {
   const { term } = head.ref.position;
   const source = new ByteWriter().raw(head.cluster).u64(last).u64(term).text(digest);
+  for (const { kind, name } of changes?.removed ?? []) source.u8(0).text(kind).text(name);
+  for (const { kind, name, body, revision } of changes?.added ?? []) {
+    source.u8(1).text(kind).text(name).bytes(body).u64(revision);
+  }
   return hash.sha256(source.finish()).slice(0, ID_BYTES);
 }

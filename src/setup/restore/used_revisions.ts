@@ -4,20 +4,24 @@ import type { ClusterFiles } from "../../backup/mod.ts";
 import { printableText } from "../../base/mod.ts";
 import { REVISIONS_SKIPPED } from "../../members/mod.ts";
 
+/** How many restores lie before a revision. */
+export function restoresBefore(revision: number): number {
+  return Math.floor(revision / REVISIONS_SKIPPED);
+}
+
 /**
  * A cluster that was restored from the same backups has used the revisions that come next. It may
  * have any name, because a restore does not keep settings. Returns the refusal, if there is one.
  */
 export function checkRevisionsUnused(
-  chosen: ClusterFiles,
   all: readonly ClusterFiles[],
-  afterRevision: number,
+  continuesAfter: number,
 ): string | undefined {
-  const restoresOf = (revision: number) => Math.floor(revision / REVISIONS_SKIPPED);
   const highestOf = ({ full }: ClusterFiles) => full.at(-1)?.revision ?? 0;
-  const latest = all.reduce((one, other) => highestOf(other) > highestOf(one) ? other : one);
+  const [latest] = all.toSorted((one, other) => highestOf(other) - highestOf(one));
+  if (latest === undefined) return undefined;
   const highest = highestOf(latest);
-  const isPassed = restoresOf(highest) <= restoresOf(Math.max(afterRevision, highestOf(chosen)));
+  const isPassed = restoresBefore(highest) <= restoresBefore(continuesAfter);
   const name = `${printableText(latest.cluster)} (${latest.id})`;
   return isPassed
     ? undefined

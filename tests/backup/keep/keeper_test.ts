@@ -46,6 +46,7 @@ function place(store?: BackupStore) {
   const log = new MemoryLog();
   const keep = { allMs: DAY_MS, daysMs: 30 * DAY_MS, monthsMs: 0 };
   const keeper = new ScheduledBackupManager({
+    encryption: () => undefined,
     plan: {
       store: store ?? new DirectoryStore({ disk, clock: systemClock() }, "b"),
       everyMs: DAY_MS,

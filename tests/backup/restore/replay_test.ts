@@ -27,9 +27,15 @@ async function saved(
   { seed = 1, text = "a", everyMs = 1e9, recipients = [] }: Given = {},
 ): Promise<Saved> {
   const disk = new SimDisk();
-  const [keep, encryption] = [{ allMs: 1e9, daysMs: 0, monthsMs: 0 }, { age: fakeAge, recipients }];
-  const backup = { everyMs, keep, isContinuous: true, encryption };
-  const cluster = await SimCluster.started({ nodes: 1, seed, backup, backupDisk: disk });
+  const keep = { allMs: 1e9, daysMs: 0, monthsMs: 0 };
+  const backup = { everyMs, keep, isContinuous: true, age: fakeAge };
+  const cluster = await SimCluster.started({
+    nodes: 1,
+    seed,
+    backup,
+    recipients,
+    backupDisk: disk,
+  });
   await caughtUp(cluster);
   const points: Point[] = [];
   for (let at = 0; at < 20; at++) {
@@ -85,12 +91,21 @@ for (const given of [{}, { everyMs: 8_000 }, { recipients: ["key"] }]) {
   });
 }
 
-Deno.test("replay: values that do not fit in memory go to a folder, which is removed", async () => {
+Deno.test("replay: values that do not fit in memory go to files that nobody else finds", async () => {
   const { disk, points } = await saved();
   const scratchDisk = new MemoryDisk(systemClock());
   let opened = 0;
   const open = scratchDisk.open.bind(scratchDisk);
-  scratchDisk.open = (path, mode) => (opened++, open(path, mode));
+  scratchDisk.open = (path, mode) => {
+    opened++;
+    const file = open(path, mode);
+    const writeAt = file.writeAt.bind(file);
+    file.writeAt = (offset, bytes) => {
+      assert.deepEqual(scratchDisk.list("/scratch"), []);
+      writeAt(offset, bytes);
+    };
+    return file;
+  };
   const { revision, digest } = points[14]!;
   assert.equal(await digestAt(disk, revision, { scratchDisk, memoryBytesMax: 0 }), digest);
   assert.deepEqual([opened > 0, scratchDisk.exists("/scratch")], [true, false]);

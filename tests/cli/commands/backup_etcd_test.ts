@@ -121,3 +121,21 @@ Deno.test("backup-etcd says what is wrong with each endpoint", async () => {
     "",
   ]);
 });
+
+Deno.test("a password goes to another machine without TLS only for an endpoint with http://", async () => {
+  for (const [endpoint, isDialed] of [["far:2379", false], ["http://far:2379", true]] as const) {
+    const disk = new MemoryDisk(new VirtualClock());
+    disk.makeDirectory("/b");
+    const args = ["backup-etcd", "/b/a.snap", "-e", endpoint, "--user", "root", "--timeout", "0.1"];
+    const given = world({ args, disk, env: { ETCDCTL_PASSWORD: "secret" } });
+    const { ports } = given.context;
+    let dials = 0;
+    const dial = () => (dials++, Promise.reject(new NetworkError("refused", "refused")));
+    await run({ ...given.context, ports: { ...ports, network: { ...ports.network, dial } } });
+    assert.deepEqual(
+      [dials > 0, /the password would go to far:2379 without TLS/.test(given.stderr())],
+      [isDialed, !isDialed],
+      given.stderr(),
+    );
+  }
+});

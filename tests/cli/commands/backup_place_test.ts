@@ -142,12 +142,15 @@ Deno.test("a restore keeps nodes out from its first read on, and leaves nothing 
   assert.deepEqual([[...isMarked], disk.exists("data/restoring")], [[true], false]);
 });
 
-Deno.test("a trace of a later change file is named when the newest state is read", async () => {
+Deno.test("a trace of a later change file keeps an older state from passing for the newest", async () => {
   const disk = new SimDisk();
   await saveTo(disk);
   const last = `${BACKUPS}/changes/${disk.list(`${BACKUPS}/changes`).at(-1)}`;
   disk.rename(last, `${last}.gz`);
-  assert.match((await run(disk, "backup", "print", BACKUPS)).stderr, /\.gz shows later changes/);
+  const refused = await run(disk, "backup", "print", BACKUPS);
+  const at = /\.gz shows later changes.* --at (\d+)\n/.exec(refused.stderr)?.[1] ?? assert.fail();
+  assert.deepEqual([refused.exit, refused.stdout], [1, ""]);
+  assert.equal((await run(disk, "backup", "print", BACKUPS, "--at", at)).exit, 0);
   const { exit, stderr } = await run(disk, "backup", "verify", BACKUPS);
   assert.deepEqual([exit, /\.gz shows later changes/.test(stderr)], [1, true]);
 });
@@ -182,10 +185,9 @@ Deno.test("an encrypted backup is checked without its key, and read only with it
     const saved = await on(cluster, ["backup", "/b.snap", "--age-recipient", recipient], { disk });
     assert.match(saved.stdout, /^Wrote \/b\.snap\.age \(2 items/);
     const beside = await on(cluster, ["backup", "/c.snap"], { disk });
-    assert.deepEqual([saved.stderr, /warning: other backups there are enc/.test(beside.stderr)], [
-      "",
-      true,
-    ]);
+    assert.deepEqual([saved.stderr, beside.exit, disk.exists("/c.snap")], ["", 1, false]);
+    assert.match(beside.stderr, /other backups in .* are encrypted; give --age-recipient, or --cl/);
+    assert.equal((await on(cluster, ["backup", "/c.snap", "--clear-text"], { disk })).exit, 0);
     assert.match(
       (await run(disk, "backup", "verify", "/b.snap.age")).stdout,
       /matches its checksum/,
@@ -217,6 +219,14 @@ Deno.test("an encrypted backup is checked without its key, and read only with it
       (await run(disk, ...restore, "--age-identity", "/key")).stdout,
       /^Restored 2 items/,
     );
+    disk.makeDirectory("/place");
+    for (const text of ["1", "2"]) {
+      await cluster.client().put("a", text);
+      await on(cluster, ["backup", "/place", "--age-recipient", recipient], { disk });
+    }
+    disk.remove(`/place/${disk.list("/place").sort().at(-1)}`);
+    const unchecked = await run(disk, "backup", "verify", "/place");
+    assert.deepEqual([unchecked.exit, /lack of a checksum file/.test(unchecked.stderr)], [1, true]);
     writeFile(disk, "/b.snap.age", disk.read("/b.snap.age", 1e7).slice(0, -70_000));
     assert.match((await print(key)).stderr, /is damaged or incomplete: age says/);
     assert.match(
@@ -250,7 +260,7 @@ Deno.test("a private or mistyped key is refused as a recipient, and a private on
     }
   }));
 
-Deno.test("a post-quantum key works, and a restore warns if the new backups would lack it", () =>
+Deno.test("a post-quantum key works, and a restore is refused if the new backups would lack it", () =>
   withBackup(async (cluster, disk) => {
     const key = await generateHybridIdentity();
     const recipient = await identityToRecipient(key);
@@ -269,8 +279,8 @@ Deno.test("a post-quantum key works, and a restore warns if the new backups woul
         `restore /b.snap.age --age-identity /key -c /new.toml -i host1 -w /d${keys.length}`;
       const { exit, stderr } = await run(disk, ...line.split(" "));
       assert.deepEqual(
-        [exit, /will not be encrypted/.test(stderr)],
-        [0, keys.length === 0],
+        [exit, /set backup.age_recipients, or/.test(stderr), disk.exists(`/d${keys.length}`)],
+        keys.length === 0 ? [1, true, false] : [0, false, true],
         stderr,
       );
     }

@@ -13,6 +13,8 @@ import { world } from "../fake_context.ts";
 import { on, withCluster, writeFile } from "../machines.ts";
 import { fakeCluster } from "../../client/fake_cluster.ts";
 
+/** With it, the command asks for no status, which the fake nodes here could not answer. */
+const CLEAR = "--clear-text";
 const VALUE = Uint8Array.from({ length: 300_000 }, (_, i) => i * 7);
 
 /** Items in several blocks, of which one expires, and a cluster to save. */
@@ -147,7 +149,7 @@ Deno.test("a backup of a later format is saved, but only if it is complete and u
     const save = (bytes: Uint8Array) => {
       const body = ReadableStream.from([bytes.slice(0, 5), bytes.slice(5, 999), bytes.slice(999)]);
       const { fetch } = fakeCluster(new Response(body, { headers: { "keva-revision": "1" } }));
-      return on(cluster, ["backup", "/a.snap"], { disk, overrides: { fetch } });
+      return on(cluster, ["backup", "/a.snap", CLEAR], { disk, overrides: { fetch } });
     };
     const damaged = [
       whole.slice(0, -8),
@@ -194,12 +196,18 @@ Deno.test("nothing is left of a backup whose connection breaks, whose disk is fu
       pull: (controller) => controller.error(new TypeError("reset")),
     });
     const cut = fakeCluster(new Response(broken, { headers }));
-    const lost = await on(cluster, ["backup", "/"], { disk, overrides: { fetch: cut.fetch } });
+    const lost = await on(cluster, ["backup", "/", CLEAR], {
+      disk,
+      overrides: { fetch: cut.fetch },
+    });
     assert.equal(lost.exit, 1);
     assert.match(lost.stderr, /broke before the backup was complete/);
 
     const short = fakeCluster(new Response(whole.slice(0, -8), { headers }));
-    const early = await on(cluster, ["backup", "/"], { disk, overrides: { fetch: short.fetch } });
+    const early = await on(cluster, ["backup", "/", CLEAR], {
+      disk,
+      overrides: { fetch: short.fetch },
+    });
     assert.match(early.stderr, /damaged or incomplete: the file ends early/);
 
     const full = await on(cluster, ["backup", "/b.snap"], { disk: fullAfter(disk, 100_000) });
@@ -218,7 +226,7 @@ Deno.test("nothing is left of a backup whose connection breaks, whose disk is fu
       });
       return Promise.resolve(new Response(body, { headers }));
     };
-    const given = world({ args: ["backup", "/"], overrides: { fetch: waiting } });
+    const given = world({ args: ["backup", "/", CLEAR], overrides: { fetch: waiting } });
     const stderr = { ...given.context.stderr, isTerminal: true };
     const ports = { ...given.context.ports, disk };
     const ended = run({ ...given.context, stderr, ports });

@@ -347,8 +347,9 @@ Deno.test("init refuses wrong input in one sentence", async () => {
     assert.match(text, error);
     assert.match(text, /^keva: [^\n]+\n$/);
   }
-  await site.run(host, ["init", "--no-serve"]);
-  assert.match(await site.run(host, ["init", "--from", "/no.snap"], 1), /nothing was restored/);
+  await site.run(host, ["init", "--no-serve", "-w", "/other"]);
+  const again = await site.run(host, ["init", "--from", "/no.snap", "-w", "/other"], 1);
+  assert.match(again, /nothing was restored/);
 });
 
 Deno.test("init --from and a join restore items, tokens, policy and authority", async () => {
@@ -408,11 +409,14 @@ Deno.test("init --from that is killed at any step is repeated, and its old token
   });
 });
 
-Deno.test("init without --from warns if a restore was begun in its directory", async () => {
+Deno.test("init without --from is refused if a restore was begun in its directory", async () => {
   await using site = new Site();
   const host = machine(1, { disk: diskWith({ "/shop.snap": utf8("damaged") }) });
   await site.run(host, ["init", "--from", "/shop.snap", "--no-serve"], 1);
-  assert.match(await site.run(host, ["init", "--no-serve"]), /from \/shop.snap was not finished/);
+  assert.match(
+    await site.run(host, ["init", "--no-serve"], 1),
+    /from \/shop.snap was not finished/,
+  );
 });
 
 Deno.test("init --from --after-revision is repeated after it has printed its invitations", async () => {

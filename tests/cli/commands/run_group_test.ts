@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/mod.ts";
 import type { Reading } from "../../../src/cli/programs/key_environment.ts";
 import { type Change, RestartGroup } from "../../../src/cli/programs/restart_group.ts";
+import { diagnose } from "../../../src/diagnosis/mod.ts";
+import { until } from "../../support/wait.ts";
 import { world } from "../fake_context.ts";
 import { withCluster } from "../machines.ts";
 
@@ -86,3 +88,28 @@ test("a change after an instance's start does not make its values suspect", asyn
   }
   await failing.reportReady(at(4, { X: "2", Y: "2" }), signal);
 });
+
+Deno.test("the doctor names a halted rollout, but none that is under way or over", () =>
+  withCluster(async (cluster) => {
+    const client = cluster.node("n1").client();
+    // The rollout comes after more keys than the leader looks at in one step.
+    await Promise.all(Array.from({ length: 1_100 }, (_, at) => client.put(`a/${at}`, "")));
+    await client.put("own/unproven", "a value of an application");
+    const options = { client, folder: utf8("r/"), ttlMs: 60_000, registeredKey: undefined };
+    const group = new RestartGroup(world().context, { ...options, prefixes: [utf8("a/")] });
+    const halted = async () =>
+      diagnose(await client.status()).findings.filter(({ kind }) => kind === "haltedRollout")
+        .map(({ severity, problem }) => `${severity}: ${problem}`).join();
+    const HALTED = "warning: the rollout r/ is halted";
+    const change = { good: GOOD, next: at(2, { X: "bad", Y: "1" }) };
+
+    await group.withTurn(signal, () => group.announce(change, signal));
+    await until("a finding for the abandoned turn", async () => await halted() === HALTED);
+    await group.withTurn(signal, async () => {
+      assert.equal(await halted(), "");
+      await group.reportDown("has failed", signal);
+      assert.equal(await halted(), HALTED);
+    });
+    await group.reportReady(at(3, { X: "2", Y: "1" }), signal);
+    assert.equal(await halted(), "");
+  }));

@@ -1,7 +1,7 @@
 /** Continuous backups: what is saved when, and what happens if the place or the log fails. */
 
 import assert from "node:assert/strict";
-import { openStore, StoreError } from "../../../src/backup/mod.ts";
+import { openStore, RECIPIENTS, StoreError } from "../../../src/backup/mod.ts";
 import { parseBackupName } from "../../../src/backup/format/name.ts";
 import { DiskError, hex } from "../../../src/base/mod.ts";
 import { ERASURE } from "../../../src/kv/mod.ts";
@@ -13,7 +13,7 @@ import { valueOf } from "../../support/value_of.ts";
 
 const CHANGES = `${BACKUPS}/changes`;
 const KEEP = { allMs: 3_600_000, daysMs: 0, monthsMs: 0 };
-const BACKUP = { everyMs: 3_600_000, keep: KEEP, isContinuous: true };
+const BACKUP = { everyMs: 3_600_000, keep: KEEP, isContinuous: true, age: fakeAge };
 
 async function started(options: Partial<SimClusterOptions> = {}): Promise<[SimCluster, SimDisk]> {
   const backupDisk = new SimDisk();
@@ -436,15 +436,14 @@ Deno.test("continuous backup: changes do not give way while the last full backup
 });
 
 Deno.test("continuous backup: other keys get a full backup at once", async () => {
-  const encryption = { age: fakeAge, recipients: ["old"] };
-  const [cluster, disk] = await started({ nodes: 1, backup: { ...BACKUP, encryption } });
+  const [cluster, disk] = await started({ nodes: 1, recipients: ["old"] });
   const count = () => disk.list(BACKUPS).filter((name) => name.endsWith(".age")).length;
   await cluster.clock.until(() =>
     cluster.node("n1").state.record("setting", "backup") !== undefined
   );
   for (const [key, expected] of [["old", 1], ["new", 2]] as const) {
     await cluster.stop("n1");
-    encryption.recipients = [key];
+    cluster.recipients.set("n1", [key]);
     await cluster.start("n1");
     await cluster.clock.advance(120_000);
     assert.equal(count(), expected);
@@ -452,12 +451,11 @@ Deno.test("continuous backup: other keys get a full backup at once", async () =>
 });
 
 Deno.test("continuous backup: changes for other keys are saved, and a full backup follows them", async () => {
-  const encryption = { age: fakeAge, recipients: ["new"] };
-  const [cluster, disk] = await started({ nodes: 1, backup: { ...BACKUP, encryption } });
+  const [cluster, disk] = await started({ nodes: 1, recipients: ["new"] });
   const count = () => disk.list(BACKUPS).filter((name) => name.endsWith(".age")).length;
   const restartWith = async (key: string) => {
     await cluster.stop("n1");
-    encryption.recipients = [key];
+    cluster.recipients.set("n1", [key]);
     await cluster.start("n1");
   };
   await cluster.clock.advance(10_000);
@@ -473,9 +471,8 @@ Deno.test("continuous backup: changes for other keys are saved, and a full backu
 });
 
 Deno.test("continuous backup: a new leader follows up a running backup for other keys", async () => {
-  const encryption = { age: fakeAge, recipients: ["old"] };
-  const backup = { ...BACKUP, everyMs: 300_000, encryption };
-  const [cluster, disk] = await started({ backup });
+  const backup = { ...BACKUP, everyMs: 300_000 };
+  const [cluster, disk] = await started({ backup, recipients: ["old"] });
   const maker = cluster.node("n1").status().backup?.last?.by ?? assert.fail();
   const others = cluster.ids.filter((id) => id !== maker);
   await cluster.clock.until(() => cluster.node(maker).status().backup?.job?.isRunning === false);
@@ -742,4 +739,64 @@ Deno.test("backups: a leader with a new location goes on there before the others
   assert.ok((await restoredState(disk, last)).ok, "the old location lacks its last writes");
   await write(cluster, 3);
   await caughtUp(cluster);
+});
+
+function clearFiles(disk: SimDisk): string[] {
+  return [...disk.list(BACKUPS), ...disk.list(CHANGES)].filter((name) =>
+    /\.(snap|changes)$/.test(name)
+  );
+}
+
+Deno.test("encryption: nodes without the setting use the keys of the one that has it", async () => {
+  for (const id of ["n1", "n2", "n3"]) {
+    const disk = new SimDisk();
+    const backup = { ...BACKUP, everyMs: 60_000 };
+    const cluster = new SimCluster({ nodes: 3, backup, backupDisk: disk });
+    cluster.recipients.set(id, ["key"]);
+    for (const one of cluster.ids) await cluster.start(one);
+    await write(cluster, 3);
+    await caughtUp(cluster);
+    await cluster.stop(id);
+    await write(cluster, 30, 5_000);
+    await caughtUp(cluster);
+    assert.deepEqual(clearFiles(disk), []);
+    await assertNewestIsRestored(cluster, disk);
+  }
+});
+
+Deno.test("encryption: it goes on without the setting, until clear text is asked for", async () => {
+  const [cluster, disk] = await started({ nodes: 1, recipients: ["key"] });
+  for (const recipients of [[], null]) {
+    await cluster.stop("n1");
+    cluster.recipients.set("n1", recipients);
+    await cluster.start("n1");
+    await write(cluster, 10, 5_000);
+    const { backupRecipients, backup } = cluster.node("n1").status();
+    assert.deepEqual(
+      [backupRecipients, clearFiles(disk).length > 0, backup?.isLessEncrypted],
+      recipients === null ? [undefined, true, undefined] : [["key"], false, undefined],
+    );
+  }
+});
+
+Deno.test("encryption: nothing is saved for a cluster that has only a hash of its keys", async () => {
+  const [cluster, disk] = await started({ nodes: 1, recipients: ["key"] });
+  await cluster.clock.advance(20_000);
+  const asOfOlderVersion = { checks: [], mutations: [RECIPIENTS.delete()] };
+  valueOf(await cluster.wait(cluster.node("n1").execute(asOfOlderVersion, Infinity)));
+  await cluster.stop("n1");
+  cluster.recipients.set("n1", []);
+  await cluster.start("n1");
+  await write(cluster, 10, 5_000);
+  assert.deepEqual(clearFiles(disk), []);
+  assert.match(cluster.node("n1").status().backup?.problem ?? "", /lacks the public keys; set b/);
+});
+
+Deno.test("encryption: a new cluster saves no clear text beside a namesake's encrypted backups", async () => {
+  const [old, disk] = await started({ nodes: 1, recipients: ["key"] });
+  await old.stop("n1");
+  const cluster = await SimCluster.started({ nodes: 1, seed: 2, backup: BACKUP, backupDisk: disk });
+  await write(cluster, 10, 5_000);
+  assert.deepEqual(clearFiles(disk), []);
+  assert.match(cluster.node("n1").status().backup?.problem ?? "", /has encrypted backups of a/);
 });

@@ -11,12 +11,18 @@ const COLD_KEYS = Array.from({ length: 8 }, (_, at) => `cold${at}`);
 async function aboutToClean(): Promise<SimCluster> {
   const options = { segmentBytes: 2_048, cacheBytes: 0, neverBlocks: true };
   const cluster = await SimCluster.started({ nodes: 1, ...options, snapshotEntries: 4 });
-  cluster.disk("n1").holdReads();
+  // Held reads would keep the log from being deleted, so the cleaner is paused instead.
+  const { cleaner } = cluster.node("n1").parts;
+  const tick = cleaner.tick;
+  cleaner.tick = () => {};
   for (const key of COLD_KEYS) {
     await cluster.put("n1", key, `first ${key}`);
     await cluster.put("n1", "hot", "x".repeat(options.segmentBytes));
     await cluster.clock.advance(5);
   }
+  await cluster.clock.advance(1_000);
+  cluster.disk("n1").holdReads();
+  cleaner.tick = tick;
   await cluster.clock.until(() => cluster.disk("n1").heldReads > 0);
   return cluster;
 }

@@ -58,8 +58,9 @@ class Undo {
         everyMs: this.#pick([20_000, 3_600_000]),
         keep: { allMs: this.#pick([10_000, 60_000]), daysMs: 0, monthsMs: 0 },
         isContinuous: true,
-        encryption: { age: fakeAge, recipients },
+        age: fakeAge,
       },
+      recipients,
       onLog: (id, line) => this.#note(`${id} ${line}`),
     });
     const syncs = random.fork();
@@ -154,7 +155,7 @@ class Undo {
     const mishap = this.#pick(["keys", "keys", "delete", "copy", "putBack"]);
     this.#note(mishap);
     if (mishap === "keys") {
-      await this.#restartWith(this.#pick(cluster.ids), this.#pick([[], ["key"], ["new"]]));
+      await this.#restartWith(this.#pick(cluster.ids), this.#pick([[], null, ["key"], ["new"]]));
     } else if (mishap === "delete") {
       this.#mendStore();
       const folder = this.#pick([BACKUPS, `${BACKUPS}/changes`]);
@@ -169,7 +170,7 @@ class Undo {
     }
   }
 
-  async #restartWith(id: string, recipients: readonly string[]): Promise<void> {
+  async #restartWith(id: string, recipients: readonly string[] | null): Promise<void> {
     const cluster = this.#cluster;
     if (cluster.isRunning(id)) await cluster.stop(id);
     cluster.recipients.set(id, recipients);

@@ -1,0 +1,167 @@
+/**
+ * What a restore changes in the records of its moment, so that nobody gets back access that the
+ * cluster took away later. Access that it gave later is left out like any other later write.
+ */
+
+import { parseRule, roleSubject, type Rule, ruleText } from "../../access/mod.ts";
+import { RECIPIENTS, type RecordSet, storedRecipients } from "../../backup/mod.ts";
+import { assert, bytesEqual, type Hash, IDENTITY_FORMAT_LEVEL } from "../../base/mod.ts";
+import { CERTIFICATE_RECORD_PREFIX } from "../../members/mod.ts";
+import { type RecordSource, type StateRecord, storedFormatLevel } from "../../kv/mod.ts";
+import {
+  AUTHORITY,
+  CERTIFICATES,
+  ENFORCEMENT,
+  ruleRecord,
+  RULES,
+  TOKENS,
+} from "../../service/mod.ts";
+
+export type LaterState = {
+  readonly records: RecordSource;
+  /** The last revision that it shares with the restored state. It has never had later records. */
+  readonly forkedAt: number;
+};
+
+const [ROLE_PREFIX, NAME_PREFIX] = ["role/", "name/"];
+/** The settings that end with a revocation: certificates, etcd's roles, and the ages of names. */
+const REVOCABLE_PREFIXES = [CERTIFICATE_RECORD_PREFIX, ROLE_PREFIX, NAME_PREFIX];
+/** Takes the place of the last rule where an empty policy would allow everything. */
+const PLACEHOLDER = "p, role:nobody, *, admin, deny";
+
+type Restored = { readonly records: RecordSet; readonly level: number; readonly hash: Hash };
+
+/** Changes `restored.records`, and returns a phrase for each change that users can notice. */
+export function keepRevocations(restored: Restored, later: LaterState): string[] {
+  const { records, level, hash } = restored;
+  const hadRules = RULES.names(records).length > 0;
+  const isOpenIfEmpty = level < IDENTITY_FORMAT_LEVEL && ENFORCEMENT.get(records) === undefined;
+  const isEnforcedLater = !ENFORCEMENT.get(records) && ENFORCEMENT.get(later.records) === true;
+  const isClosedLater = isOpenIfEmpty && !allowsEverything(later.records);
+  // In an open cluster, the rules that came later have taken away all that they do not grant.
+  const takesAllRules = isEnforcedLater || (isClosedLater && !hadRules);
+  const notes = [
+    ...endCredentials(records, later),
+    ...isEnforcedLater ? requireLogins(records, later) : [],
+    ...narrowRules(records, later, takesAllRules),
+  ];
+  if (takeNewer(records, later.records.record("setting", AUTHORITY.name), "replace")) {
+    notes.push("the CA is the later one");
+  }
+  const hasCredentials = TOKENS.names(records).length + CERTIFICATES.names(records).length > 0;
+  const mustBeClosed = hadRules || (isClosedLater && hasCredentials);
+  if (isOpenIfEmpty && !isEnforcedLater && mustBeClosed && RULES.names(records).length === 0) {
+    const rule = parseRule(PLACEHOLDER);
+    assert(rule.ok, "the placeholder is a rule");
+    records.set(RULES.toRecord(ruleRecord(hash, rule.value), 1));
+    notes.push(
+      `the rule "${PLACEHOLDER}" is added, because an empty policy would allow everything`,
+    );
+  }
+  return notes;
+}
+
+/** Whether the credentials of a cluster without rules would still have been allowed everything. */
+function allowsEverything(records: RecordSource): boolean {
+  const rules = RULES.all(records).map(({ rule }) => rule);
+  if (rules.some(isUpgradeRule)) return rules.every((rule) => deniedSubject(rule) === undefined);
+  const level = storedFormatLevel({ get: (kind, name) => records.record(kind, name) });
+  return level < IDENTITY_FORMAT_LEVEL && rules.length === 0 && !ENFORCEMENT.get(records);
+}
+
+/** It stands for the empty policy of before an upgrade, and lower format levels cannot hold it. */
+function isUpgradeRule(rule: Rule): boolean {
+  return rule.kind === "permission" && rule.subject === "keva:before-upgrade";
+}
+
+/** Keeps encrypting for the newest keys, because an earlier one may have been withdrawn. */
+export function keepRecipients(records: RecordSet, { records: later }: LaterState): void {
+  const keys = storedRecipients(later);
+  if (!keys || keys.join() === storedRecipients(records)?.join()) return;
+  // Keys that are not known never replace known ones.
+  if (keys.length === 0 && storedRecipients(records)) return;
+  takeNewer(records, RECIPIENTS.toRecord(keys, RECIPIENTS.revision(later) || 1), "add");
+}
+
+function endCredentials(records: RecordSet, later: LaterState): string[] {
+  const notes: string[] = [];
+  for (const { name, check, revision } of TOKENS.all(records)) {
+    const now = TOKENS.get(later.records, name)?.check;
+    const what = `the ${check.isUser ? "user" : "token"} ${name}`;
+    if (now !== undefined && (now.id === check.id || (now.isUser && check.isUser))) {
+      if (!takeNewer(records, later.records.record("token", name), "replace")) continue;
+      notes.push(`${what} has its later ${check.isUser ? "password" : "secret and roles"}`);
+    } else if (revision <= later.forkedAt) {
+      records.delete({ kind: "token", name });
+      notes.push(`${what} stays revoked`);
+    }
+  }
+  const certificates = CERTIFICATES.all(records);
+  for (const record of records.records("setting")) {
+    const isRevocable = REVOCABLE_PREFIXES.some((prefix) => record.name.startsWith(prefix));
+    if (isRevocable && isGone(record, later)) records.delete(record);
+    // A name that has ended and was given again must not keep the age of its former holder.
+    const now = record.name.startsWith(NAME_PREFIX) && later.records.record("setting", record.name);
+    if (now && now.revision > record.revision) records.set(now);
+  }
+  const revoked = certificates.filter(({ id }) => CERTIFICATES.get(records, id) === undefined);
+  return [
+    ...notes,
+    ...revoked.map(({ id, name }) => `the certificate ${id} of ${name} stays revoked`),
+  ];
+}
+
+/** Nobody could log in without the users that were added before authentication was enabled. */
+function requireLogins(records: RecordSet, { records: later }: LaterState): string[] {
+  takeNewer(records, later.record("setting", ENFORCEMENT.name), "add");
+  for (const { name, check } of TOKENS.all(later)) {
+    if (check.isUser) takeNewer(records, later.record("token", name), "add");
+  }
+  for (const role of later.records("setting")) {
+    if (role.name.startsWith(ROLE_PREFIX)) takeNewer(records, role, "add");
+  }
+  return ["authentication stays enabled, with the later users"];
+}
+
+function narrowRules(records: RecordSet, later: LaterState, takesAll: boolean): string[] {
+  const laterRules = RULES.all(later.records);
+  const denied = new Set(laterRules.flatMap(({ rule }) => deniedSubject(rule) ?? []));
+  const restricts = (rule: Rule) =>
+    rule.kind === "role" ? denied.has(roleSubject(rule.role)) : rule.effect === "deny";
+  const notes: string[] = [];
+  for (const { name, rule } of RULES.all(records)) {
+    const record = records.record("policy", name) as StateRecord;
+    if (deniedSubject(rule) !== undefined || !isGone(record, later)) continue;
+    records.delete(record);
+    notes.push(`the rule "${ruleText(rule)}" stays removed`);
+  }
+  for (const { name, rule } of laterRules) {
+    const isTaken = (takesAll ? !isUpgradeRule(rule) : restricts(rule)) &&
+      takeNewer(records, later.records.record("policy", name), "add");
+    if (isTaken) notes.push(`the later rule "${ruleText(rule)}" applies`);
+  }
+  return notes;
+}
+
+function deniedSubject(rule: Rule): string | undefined {
+  return rule.kind === "permission" && rule.effect === "deny" ? rule.subject : undefined;
+}
+
+function isGone({ kind, name, revision }: StateRecord, later: LaterState): boolean {
+  return revision <= later.forkedAt && later.records.record(kind, name) === undefined;
+}
+
+/** Stores a later record over an older one that differs, or with "add" also where there is none. */
+function takeNewer(
+  records: RecordSet,
+  later: StateRecord | undefined,
+  how: "add" | "replace",
+): boolean {
+  if (later === undefined) return false;
+  const own = records.record(later.kind, later.name);
+  const isTaken = own === undefined
+    ? how === "add"
+    : own.revision < later.revision && !bytesEqual(own.body, later.body);
+  if (isTaken) records.set(later);
+  return isTaken;
+}
