@@ -16,8 +16,10 @@ export {
   type Action,
   ACTIONS,
   hasOnlyTokenOrRoleNames,
+  isRuleAbout,
   parseRule,
   roleSubject,
   type Rule,
   ruleText,
+  UPGRADE_RULE,
 } from "./rule.ts";

@@ -12,7 +12,7 @@
 import { latin1Text, limits } from "../base/mod.ts";
 import { type CasbinRow, casbinRowsOf, KEY_END, type RuleEvaluator } from "./casbin.ts";
 import { isCallerName, isTokenOrRoleName } from "./name.ts";
-import { type Action, roleSubject, type Rule } from "./rule.ts";
+import { type Action, roleSubject, type Rule, UPGRADE_RULE } from "./rule.ts";
 import {
   type AllowedRange,
   type KeyBoundary,
@@ -22,6 +22,8 @@ import {
 export type CallerNameAndRoles = {
   readonly name: string | null;
   readonly roles: readonly string[];
+  /** The revision since which the name exists. It is 0 for a certificate of an external CA. */
+  readonly since?: number | undefined;
 };
 
 type Rows = ReadonlyMap<string, readonly CasbinRow[]>;
@@ -37,9 +39,12 @@ export class Permissions {
   readonly #known = new Map<string, CallerPermissions>();
   /** Caches permissions by the caller object, which most requests reuse. */
   readonly #ofCaller = new WeakMap<CallerNameAndRoles, CallerPermissions>();
+  readonly #upgradedAt: number;
 
-  constructor(evaluator: RuleEvaluator, rules: readonly Rule[]) {
+  /** `upgradedAt` is the revision of {@link UPGRADE_RULE}, if that is among the rules. */
+  constructor(evaluator: RuleEvaluator, rules: readonly Rule[], { upgradedAt = 0 } = {}) {
     this.#evaluator = evaluator;
+    this.#upgradedAt = upgradedAt;
     this.#rows = casbinRowsOf(rules);
     this.#rowsOf = Map.groupBy(this.#rows, ([subject]) => subject);
     const rolesOf = new Map<string, string[]>();
@@ -96,10 +101,11 @@ export class Permissions {
   }
 
   /** Those of the caller's name and roles that have rules, sorted and without duplicates. */
-  #subjectsOf({ name, roles }: CallerNameAndRoles): string[] {
+  #subjectsOf({ name, roles, since = Infinity }: CallerNameAndRoles): string[] {
     // A name that is not in canonical spelling is ignored, as it could be mistaken for a role.
     const own = name !== null && isCallerName(name) ? [name, ...this.#rolesOf.get(name) ?? []] : [];
     const all = new Set([...own, ...roles.filter(isTokenOrRoleName).map(roleSubject)]);
+    if (since < this.#upgradedAt) all.add(UPGRADE_RULE.subject);
     return [...all].filter((subject) => this.#rowsOf.has(subject)).sort();
   }
 }

@@ -4,7 +4,7 @@
  */
 
 import { decodeTextFile, type Disk, DiskError, err, limits, ok, type Result } from "../base/mod.ts";
-import { parseRule, type Rule, ruleFields, ruleText } from "./rule.ts";
+import { parseRule, type Rule, ruleFields, ruleText, UPGRADE_RULE } from "./rule.ts";
 
 /** A rule and where it was defined, such as `policy.csv:3`. */
 export type RuleWithLocation = { readonly rule: Rule; readonly source: string };
@@ -32,7 +32,9 @@ export function parsePolicy(path: string, text: string): Result<RuleWithLocation
     const source = `${path}:${at + 1}`;
     const parsed = parseRule(line);
     if (!parsed.ok) errors.push(`${source}: ${parsed.error}`);
-    else rules.set(ruleText(parsed.value), { rule: parsed.value, source });
+    else if (parsed.value === UPGRADE_RULE) {
+      errors.push(`${source}: only an upgrade adds this rule`);
+    } else rules.set(ruleText(parsed.value), { rule: parsed.value, source });
     if (errors.length >= ERRORS_SHOWN_MAX) break;
   }
   return errors.length === 0 ? ok([...rules.values()]) : err(errors.join("\n"));

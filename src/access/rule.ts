@@ -7,6 +7,8 @@
  * g, NAME, role:NAME                              gives the role to the name
  * ```
  *
+ * {@link UPGRADE_RULE} has a subject and an action that no other rule can have.
+ *
  * A prefix is written as in a URL: a comma as `%2C`, and any other byte in the same way. `*` means
  * all keys. It is the only prefix for actions that do not apply to keys. `name.ts` has the spelling
  * of names.
@@ -47,6 +49,16 @@ export type Rule =
   }
   | { readonly kind: "role"; readonly name: string; readonly role: string };
 
+/** Lets the names that are older than this rule do everything. Only an upgrade adds it. */
+export const UPGRADE_RULE = {
+  kind: "permission",
+  subject: "keva:before-upgrade",
+  prefix: "",
+  word: "all",
+  actions: ACTIONS,
+  effect: "allow",
+} as const satisfies Rule;
+
 const ROLE = "role:";
 const EXACT = "exact";
 /** The characters of a prefix that must be escaped. */
@@ -57,6 +69,11 @@ export function hasOnlyTokenOrRoleNames(rule: Rule): boolean {
   return rule.kind === "role"
     ? isTokenOrRoleName(rule.name)
     : rule.subject.startsWith(ROLE) || isTokenOrRoleName(rule.subject);
+}
+
+/** Whether the rule gives the name a role, or has the name as its subject. */
+export function isRuleAbout(rule: Rule, name: string): boolean {
+  return name === (rule.kind === "role" ? rule.name : rule.subject);
 }
 
 /** How a role is written in rules: `role:NAME`. */
@@ -73,6 +90,7 @@ export function parseRule(line: string): Result<Rule, string> {
   if (!split.ok) return split;
   const [first = "", ...fields] = split.value;
   const kind = first.toLowerCase();
+  if (`${kind}, ${fields.join(", ")}` === ruleText(UPGRADE_RULE)) return ok(UPGRADE_RULE);
   if (kind === "p") return parsePermission(fields);
   if (kind === "g") return parseRole(fields);
   return err(
@@ -161,7 +179,11 @@ function parsePrefix(text: string): Result<string, string> {
   if (text === "*") return ok("");
   if (text === "") return err("the key prefix is missing: write * for all keys");
   if (text.includes("*")) {
-    return err(`a prefix matches all keys that begin with it: remove the * from ${quoted(text)}`);
+    return err(
+      `${
+        quoted(text)
+      } has a *, but a prefix has no wildcards; it matches all keys that begin with it`,
+    );
   }
   if (/%(?![0-9A-Fa-f]{2})/.test(text)) {
     return err(`% must be followed by two hexadecimal digits in ${quoted(text)}`);

@@ -45,8 +45,6 @@ export const MULTI_INVITE_FORMAT_LEVEL = 3;
 export const LOGIN_FORMAT_LEVEL = 3;
 /** Access rules with names that are not valid token names. */
 export const ANY_NAMES_FORMAT_LEVEL = 3;
-/** The record that detects the first rule of an empty policy. */
-export const FIRST_RULE_FORMAT_LEVEL = 3;
 /** A random id of the process in the greeting between nodes. */
 export const PROCESS_ID_FORMAT_LEVEL = 3;
 /** Calls between autopilots. */

@@ -82,7 +82,7 @@ const GROUPS: Readonly<Record<string, Loaders>> = {
     "restore-etcd": async () => (await import("./commands/restore_etcd.ts")).restoreEtcdCommand,
   },
   "Control access:": {
-    token: async () => (await import("./commands/token.ts")).tokenCommand,
+    token: async () => (await import("./commands/token/command.ts")).tokenCommand,
     policy: async () => (await import("./commands/policy.ts")).policyCommand,
     quota: async () => (await import("./commands/quota.ts")).quotaCommand,
     ca: async () => (await import("./commands/ca.ts")).caCommand,

@@ -1,4 +1,4 @@
-/** Rules about callers: those that crowd others out, fill their quota, or lose their credentials. */
+/** Rules about callers: those that crowd others out, fill their quota, lose their credentials, or may do everything. */
 
 import { bytesText, listText, POOLS, printableText, shellWord, utf8 } from "../base/mod.ts";
 import type { EndingCredential, PoolShare, PoolStatus, PrefixQuotaView } from "../wire/mod.ts";
@@ -12,7 +12,31 @@ export function sharingFindings(members: readonly Member[], leader: Member | und
     ...crowding(members),
     ...status?.fullPrefixes?.flatMap(fullPrefix) ?? [],
     ...endingCredentials(members, leader),
+    ...openAccess(members),
   ];
+}
+
+function openAccess(members: readonly Member[]): Finding[] {
+  const about = { kind: "openAccess", severity: "warning", nodes: [] } as const;
+  const rule = members.find(({ status }) => status?.upgradeRule)?.status?.upgradeRule;
+  if (rule !== undefined) {
+    return [{
+      ...about,
+      problem: `the rule "${rule}" lets all clients from before the upgrade do everything`,
+      cause: "The policy was empty, which used to allow everything, whatever roles a token had.",
+      fix: 'Give each of them, and yourself, the rules that it needs with "keva policy add". Then:',
+      command: `keva policy remove ${shellWord(rule)}`,
+    }];
+  }
+  if (!members.some(({ status }) => status?.isPolicyOpen)) return [];
+  return [{
+    ...about,
+    problem: "the policy is empty, so every client may do everything, whatever its roles",
+    cause: "Access is denied by default only from format version 5 on.",
+    fix:
+      "Finish the upgrade. Existing clients keep their access by a rule that you can then replace:",
+    command: "keva upgrade finish",
+  }];
 }
 
 /** Who holds a share, as a user reads it. */
@@ -129,7 +153,7 @@ function endingCredentials(members: readonly Member[], leader: Member | undefine
       ...kind === "token"
         ? {
           fix:
-            "Give its client a new token if it needs one. To use the name again, or to end this warning, revoke this one:",
+            "Give its client a token with another name if it needs one. Then end this name, with its certificates and rules:",
           command: `keva token revoke ${shellWord(name)}`,
         }
         : isReplaced

@@ -57,6 +57,7 @@ export type FindingKind =
   | "crowding"
   | "haltedRollout"
   | "credentialEnds"
+  | "openAccess"
   | "fileLimit"
   | "connections"
   | "diskSlow"

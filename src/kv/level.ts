@@ -7,7 +7,7 @@ import { LEVELS } from "../base/mod.ts";
 import { decodeCommand, WRITE_COMMAND_TAG } from "./commands/command.ts";
 import { recordsChangedBy } from "./commands/footprint.ts";
 import { SettingRecord } from "./record_table.ts";
-import type { StateRecord, Write } from "./types.ts";
+import type { RecordSource, Revision, StateRecord, Write } from "./types.ts";
 
 const LEVEL = new SettingRecord<number>({
   name: "level",
@@ -24,10 +24,19 @@ export function storedFormatLevel(
   return readLevel(records.get("setting", LEVEL.name)?.body);
 }
 
+/** The revision at which the cluster got its format level. */
+export function formatLevelRevision(state: RecordSource): Revision {
+  return LEVEL.revision(state);
+}
+
 /** A command that raises the format level. It fails if the level has changed since `settings`. */
-export function raiseLevelCommand(settings: readonly StateRecord[], level: number): Write {
+export function raiseLevelCommand(
+  settings: readonly StateRecord[],
+  level: number,
+  { checks, mutations }: Write = { checks: [], mutations: [] },
+): Write {
   const revision = settings.find(({ name }) => name === LEVEL.name)?.revision ?? 0;
-  return { checks: [LEVEL.isAt(revision)], mutations: [LEVEL.set(level)] };
+  return { checks: [LEVEL.isAt(revision), ...checks], mutations: [LEVEL.set(level), ...mutations] };
 }
 
 /** The record that stores the format level, as {@link raiseLevelCommand} would write it. */

@@ -99,6 +99,7 @@ export { FormerHistory } from "./history/former.ts";
 export { KvState } from "./store.ts";
 export {
   checkCommandSupported,
+  formatLevelRevision,
   formatLevelSetByCommand,
   raiseLevelCommand,
   storedFormatLevel,

@@ -91,7 +91,11 @@ export class Node implements Replica {
   }
 
   raiseLevel(level: number, deadlineAt: number): Promise<Result<Outcome, Failure>> {
-    return this.execute(raiseLevelCommand(this.state.records("setting"), level), deadlineAt);
+    const upgrade = this.#parts.node.planUpgrade?.(this.state, level);
+    return this.execute(
+      raiseLevelCommand(this.state.records("setting"), level, upgrade),
+      deadlineAt,
+    );
   }
 
   correctTime(deadlineAt: number): Promise<Result<number, string | Failure>> {

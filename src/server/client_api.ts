@@ -1,6 +1,6 @@
 /** The client side of a node: the service, its HTTP server, and the API for the program itself. */
 
-import { readPolicyFiles } from "../access/mod.ts";
+import { readPolicyFiles, ruleText, UPGRADE_RULE } from "../access/mod.ts";
 import {
   type HttpOptions,
   type HttpServer,
@@ -105,7 +105,7 @@ export async function openClientApi(
     return ok({ ...api, http: undefined, certificate: undefined });
   }
   await backend.freePort(service);
-  const http = await serveClients(options, { ...backend, service, hold, clusterTls: tls.value });
+  const http = await serveClients(options, { ...backend, ...parts, service, hold });
   return http.ok ? ok({ ...api, ...http.value }) : http;
 }
 
@@ -214,9 +214,9 @@ async function policyOf(
 
 async function serveClients(
   nodeOptions: KevaNodeOptions,
-  { node, service, hold, connectionsMax, openFilesMax, clusterTls }:
+  { node, service, hold, connectionsMax, openFilesMax, clusterTls, policy }:
     & Backend
-    & Pick<ClientApi, "clusterTls">
+    & Pick<ClientApi, "clusterTls" | "policy">
     & Required<Pick<HttpOptions, "service" | "hold">>,
 ): Promise<Result<Pick<ClientApi, "http" | "certificate">, StartError>> {
   const { config, ports, log, tls: nodeTls } = nodeOptions;
@@ -258,6 +258,8 @@ async function serveClients(
         pools: [...http.pools(), ...service.pools],
         ...fullPrefixes.length > 0 && { fullPrefixes },
         ...endingCredentials.length > 0 && { endingCredentials },
+        ...policy.hasUpgradeRule && { upgradeRule: ruleText(UPGRADE_RULE) },
+        ...policy.isOpenUntilUpgrade && { isPolicyOpen: true },
       };
     });
     return ok({ http, certificate });

@@ -26,7 +26,7 @@ import {
 } from "./client_api.ts";
 import { LoadProgress } from "./loading.ts";
 import { type Node, type NodeMember, type StartError, startNode } from "../node/mod.ts";
-import { groupKeysByNode, KeyRing } from "../service/mod.ts";
+import { groupKeysByNode, KeyRing, planUpgradeRule } from "../service/mod.ts";
 import type { KevaNodeOptions } from "./options.ts";
 
 /** This many clients may always connect, however low the limit on open files is. */
@@ -114,6 +114,12 @@ export class KevaNode {
       self: config.self.identity,
       listen: listenAddresses(config).peers,
       version: manifest.version,
+      planUpgrade: (state, level) =>
+        planUpgradeRule(state, level, {
+          hash: ports.hash,
+          hasPolicyFiles: config.access.policy.length > 0,
+          acceptsCertificates: config.tls?.clientCa !== undefined,
+        }),
       clusterName: config.cluster.name,
       members: config.nodes.map(member),
       mayFound: config.cluster.mayFound,

@@ -5,7 +5,7 @@
 
 import { type Account, ChangeNotifier, EMPTY, NO_ACCOUNT, ok, type Result } from "../base/mod.ts";
 import type { Action, KeyBoundary } from "../access/mod.ts";
-import type { KeyRange, Lease } from "../kv/mod.ts";
+import type { KeyRange, Lease, Revision } from "../kv/mod.ts";
 import type { ServiceError } from "./errors.ts";
 
 /** The authenticated sender of a request. */
@@ -16,6 +16,8 @@ export type Caller = {
   readonly shortName?: string;
   /** The roles of the token. */
   readonly roles: readonly string[];
+  /** The revision since which the name exists. It is 0 for a certificate of an external CA. */
+  readonly since?: Revision | undefined;
   /** The id of the token. */
   readonly token?: string;
   /** The fingerprint of the caller's client certificate, if the cluster has issued it. */
@@ -74,11 +76,12 @@ export interface Access {
    */
   checkRange(caller: Caller, action: Action, range: KeyRange): ServiceError | null;
   /**
-   * The keys for which `caller` may do `action`. Lists and watches leave out other keys, because an
-   * error would reveal that they exist. It fails if the token was revoked, or the policy is not
-   * loaded yet.
+   * The keys for which `caller` may do `action`. It fails if the token was revoked, or the policy is
+   * not loaded yet.
    */
   readable(caller: Caller, action: "read" | "watch" | "write"): Result<VisibleKeys, ServiceError>;
+  /** `caller` may read no value that was gone at this revision. It is 0 for administrators. */
+  readsSince(caller: Caller): Revision;
   /**
    * Whether `caller` belongs to the same application as `owner`: they share a role that may write,
    * or `caller` may write all that `owner` may, or could until its token was revoked.
@@ -132,6 +135,7 @@ export const openAccess: Access = {
   check: () => null,
   checkRange: () => null,
   readable: () => ok(EVERY_KEY),
+  readsSince: () => 0,
   actsFor: () => true,
   isNarrowerThan: () => true,
   version: 0,

@@ -194,6 +194,12 @@ export class Commands {
       // The effect "none" would tell clients that they may send it again with another key.
       return err({ code: "resultErased", effect: "unknown", detail, ...replayed });
     }
+    const isApplied = outcome.kind === "writeApplied" || outcome.kind === "transactionApplied" ||
+      outcome.kind === "actionApplied";
+    if (value.kind === "repeated" && isApplied && outcome.revision < (caller.since ?? 0)) {
+      const detail = "A former holder of this name has sent a request with this key.";
+      return err({ code: "idempotencyKeyReused", effect: "unknown", detail });
+    }
     if (outcome.kind !== "refused") return ok({ outcome, replayed });
     return err({ ...this.#explain(outcome.reason, caller, command), ...replayed });
   }

@@ -104,3 +104,4 @@ export { WRONG_PASSWORD } from "./auth/passwords.ts";
 export type { RolePermission } from "./auth/role_rules.ts";
 export { USER_ERRORS, type Users } from "./auth/users.ts";
 export { parseJob } from "../kv/mod.ts";
+export { planUpgradeRule } from "./auth/upgrade_rule.ts";

@@ -194,7 +194,7 @@ export class Service {
     const gate = new AdminGate(parts);
     this.admin = new Administration({ ...parts, gate });
     this.members = new MemberService({ ...parts, gate });
-    this.authority = new AuthorityService({ ...parts, gate });
+    this.authority = new AuthorityService({ ...parts, ...options.auth, gate });
     const auth = options.auth && { ...parts, ...options.auth, gate };
     this.#auth = auth && authServices(auth);
     const { replica, clock } = options;
@@ -415,6 +415,7 @@ export class Service {
     const [{ state }, turns] = [this.#replica, this.#commands.turnsOf(caller, options)];
     const revision = past.value ?? state.applied;
     const reader = new RangeReader(state, revision, turns);
+    if (past.value !== undefined) reader.readsSince = this.#access.readsSince(caller);
     const page = await readPage(reader, request, { visible: ranges });
     if (page === null) return err(await moments.explain(reader.failure));
     if (page.next !== null) reader.hold();
@@ -667,7 +668,9 @@ export class Service {
   #readerAt(revision: Revision, caller: Caller): Result<RangeReader, ServiceError> {
     const { state } = this.#replica;
     if (revision > state.applied) return err(REFUSALS.futureRevision);
-    return ok(new RangeReader(state, revision, this.turnsOf(caller)));
+    const reader = new RangeReader(state, revision, this.turnsOf(caller));
+    if (revision < state.applied) reader.readsSince = this.#access.readsSince(caller);
+    return ok(reader);
   }
 
   async #checkLease(

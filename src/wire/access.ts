@@ -1,5 +1,7 @@
 /** The keys of nodes, tokens and the policy. */
 
+import type { CertificateView } from "./authority.ts";
+
 /** The authorised keys of the nodes, as known to one node. */
 export type KeysView = {
   readonly node: string;
@@ -50,9 +52,12 @@ export type TokenChange = {
   readonly revision: number;
   /** Nodes that may not have applied the change yet. */
   readonly pending: readonly string[];
+  /** After a revocation: the id of the token or invitation, and the certificates, that have ended. */
+  readonly tokenId?: string;
+  readonly certificates?: readonly CertificateView[];
   /** The rules that were added or removed together with the token, if any. */
   readonly rules?: readonly string[];
-  /** Other policy rules that mention the name, if any. They apply to every token with this name. */
+  /** Other rules about the name, if any. After a revocation: those that could not be removed. */
   readonly rulesOfName?: readonly string[];
   /** After a revocation: the number of leases that the name still has, if any. */
   readonly leases?: number;
@@ -76,7 +81,7 @@ export type UserInvitation = OpenInvitation & TokenChange & {
 /** The rules that apply on one node. */
 export type PolicyView = {
   readonly node: string;
-  /** False if there are no rules, so that every authenticated client may do everything. */
+  /** False if every client may do everything, as on a node that needs no credentials. */
   readonly inForce: boolean;
   readonly rules: readonly PolicyRule[];
   /** An error in the node's policy files. The node keeps the rules that it read before. */
@@ -103,6 +108,13 @@ export type PolicyVerdict = {
   /** The rule that decided. Null if no rule matches. */
   readonly by: PolicyRule | null;
   readonly inForce: boolean;
+  /** The verdict for each kind of credential that the name has. One of them is enough for `allowed`. */
+  readonly credentials?: readonly CredentialVerdict[];
+};
+
+export type CredentialVerdict = Pick<PolicyVerdict, "allowed" | "roles" | "by"> & {
+  readonly kind: "token" | "invitation" | "certificate";
+  readonly hasEnded?: boolean;
 };
 
 /** Sorted ranges of keys in hex. A range does not include its end. */

@@ -37,9 +37,18 @@ export type IssuedCertificate = CertificateView & Change & {
   readonly certificate: string;
 };
 
-export type Revocation = Change & { readonly revoked: readonly CertificateView[] };
+type Revoked = Change & { readonly revoked: readonly CertificateView[] };
 
-export type Rotation = AuthorityIds & Pick<AuthorityView, "certificates"> & Revocation & {
+/** The other fields are those of `TokenChange`, because a name ends with its token and rules. */
+export type Revocation = Revoked & {
+  readonly name?: string;
+  readonly tokenId?: string;
+  readonly rules?: readonly string[];
+  readonly rulesOfName?: readonly string[];
+  readonly leases?: number;
+};
+
+export type Rotation = AuthorityIds & Pick<AuthorityView, "certificates"> & Revoked & {
   /** False if the request changed nothing, because the rotation had already begun or finished. */
   readonly isChanged: boolean;
 };

@@ -158,6 +158,10 @@ export type NodeStatus = {
 
   // Version 0.3.0 reports none of the following.
 
+  /** The rule by which an upgrade has let all clients of that time keep doing everything. */
+  readonly upgradeRule?: string;
+  /** Until the upgrade is finished, the empty policy lets every authenticated client do everything. */
+  readonly isPolicyOpen?: boolean;
   /** The node forwards requests for a drain to other members, and accepts theirs. */
   readonly forwardsDrains?: boolean;
   /** The setting `cluster.leader_priority`, unless it has its default. */

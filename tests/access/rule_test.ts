@@ -79,7 +79,7 @@ Deno.test("parseRule() reports in one sentence what is wrong", () => {
     ["p, ann, app/, toString", /^"toString" is not an action/],
     ["p, ann, app/, read, maybe", /^"maybe" is not allow, deny or exact$/],
     ["p, ann, , read", /^the key prefix is missing/],
-    ["p, ann, app/*, read", /^a prefix matches all keys that begin with it: remove the \*/],
+    ["p, ann, app/*, read", /a prefix has no wildcards/],
     ["p, ann, app%2, read", /^% must be followed by two hexadecimal digits/],
     ["p, ann, app/, admin", /^admin does not apply to keys: write \* instead of "app\/"$/],
     ['p, ann, a"b"/, read', /^quotes must enclose a whole field: write %22 for a quote inside it$/],

@@ -69,7 +69,7 @@ export class Harness {
     const hash = nativeHash();
     const required = options.authenticated ?? false;
     const operator = makeOperatorToken({ hash, random: new SeededRandom(3) });
-    const policy = await PolicyInForce.open({ replica, log, files: options.policy });
+    const policy = await PolicyInForce.open({ replica, log, files: options.policy, required });
     assert.ok(policy.ok);
     const authentication = new Authentication({ replica, hash, required, operator });
     const access = new GuardedAccess(authentication, policy.value);

@@ -310,6 +310,7 @@ Deno.test("Service and its parts for operators check the permission of every ope
   const asked: unknown[][] = [];
   const access: Access = {
     guarded: true,
+    readsSince: () => 0,
     actsFor: () => true,
     isNarrowerThan: () => true,
     identify: () => ok(nobody),

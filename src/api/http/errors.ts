@@ -82,8 +82,8 @@ const TABLE = {
   policyInvalid: row(400, "The cluster cannot take such a rule", FIX),
   policyLocksOut: row(
     409,
-    "The rule would shut out who adds it",
-    "Add a rule for yourself first. With --force it is added anyway, and you cannot undo that.",
+    "The change would shut out who makes it",
+    "Add another rule for yourself first. With --force the change is made anyway, and you cannot undo it.",
   ),
   quotaMissing: row(404, "The prefix has no quota", "See keva quota list for those that have one."),
   policyMissing: row(

@@ -29,7 +29,7 @@ const certificate = () => ({
   authority: z.string(),
   expiresMs: z.number(),
 });
-const certificates = () => z.array(z.strictObject(certificate()));
+export const certificates = () => z.array(z.strictObject(certificate()));
 const change = () => ({ revision: z.int().min(0), pending: z.array(z.string()) });
 const rotation = () =>
   z.strictObject({
@@ -120,7 +120,9 @@ export const authorityRoutes: readonly Route[] = [
     path: "/v1/certificates",
     id: "revokeCertificate",
     summary: "Revoke client certificates",
-    description: "Revokes client certificates on all nodes, and closes their connections.",
+    description:
+      "Revokes a client certificate on all nodes, and closes its connections. A name ends " +
+      "with all its certificates, its token and its rules.",
     permission: "admin",
     headers: asOfHeader,
     query: {
@@ -131,7 +133,16 @@ export const authorityRoutes: readonly Route[] = [
     },
     answer: {
       description: "They are revoked.",
-      schema: () => z.strictObject({ revoked: certificates(), ...change() }),
+      schema: () =>
+        z.strictObject({
+          revoked: certificates(),
+          ...change(),
+          name: z.string().optional(),
+          tokenId: z.string().optional(),
+          rules: z.array(z.string()).optional(),
+          rulesOfName: z.array(z.string()).optional(),
+          leases: z.int().optional(),
+        }),
     },
     errors: [...CHANGE_ERRORS, "certificateMissing"],
     run: ({ service, caller, query, options }) =>

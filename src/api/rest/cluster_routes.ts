@@ -142,6 +142,8 @@ const statusFields = () => ({
     ),
   })).optional(),
   fullPrefixes: z.array(prefixQuotaSchema()).optional(),
+  upgradeRule: z.string().optional(),
+  isPolicyOpen: z.boolean().optional(),
   endingCredentials: z.array(
     z.looseObject({
       kind: z.enum(["token", "certificate"]),

@@ -110,6 +110,8 @@ const changesRoute = defineRoute({
             author: z.string().optional(),
             job: z.string().optional(),
             cause: z.enum(["expiry", "leaseEnd"]).optional(),
+            withheld: z.literal(true).optional()
+              .describe("The value is left out: it was gone before the caller's name existed."),
           }),
         ),
       })
@@ -130,7 +132,7 @@ const changesRoute = defineRoute({
     const changes = answer.value.changes.map(({ item, ...change }) => ({
       kind: item === null ? "delete" : "put",
       ...change,
-      ...item && versionFields(item, values),
+      ...item && versionFields(item, values && !change.withheld),
     }));
     const head = { since: answer.value.since, next, partial: answer.value.isPartial || undefined };
     const body = await encodeJsonWithLongArray(service.turnsOf(caller), head, ["changes", changes]);

@@ -4,6 +4,7 @@ import * as z from "zod";
 import { utf8 } from "../../base/mod.ts";
 import type { PolicyQuestion } from "../../service/mod.ts";
 import { jsonRoute, schemaValidatedBody } from "../http/define_route.ts";
+import type { Request } from "../http/request.ts";
 import { ADMIN_CHANGE_ERRORS, READ_ERRORS, type Route, textParameter } from "../http/route.ts";
 import { asOfHeader, optionalTextParameter, required } from "./parameters.ts";
 
@@ -24,6 +25,24 @@ const sourcedRule = () => z.strictObject({ rule: z.string(), source: z.string() 
 const ranges = () => z.array(z.strictObject({ start: z.string(), end: z.string().nullable() }));
 const changeAnswer = () =>
   z.strictObject({ rule: z.string(), revision: z.int().min(0), pending: z.array(z.string()) });
+
+const verdict = () => ({
+  allowed: z.boolean(),
+  roles: z.array(z.string()),
+  by: sourcedRule().nullable(),
+});
+
+// Options are sent as headers, because older nodes refuse unknown query parameters.
+const changeHeaders = {
+  ...asOfHeader,
+  "Keva-Keep-Admin": {
+    ...textParameter(
+      "true: refuse a change by which its author loses the permission admin.",
+      "true",
+    ),
+    read: (request: Request) => ({ keepAdmin: request.header("keva-keep-admin") === "true" }),
+  },
+};
 
 export const policyRoutes: readonly Route[] = [
   jsonRoute({
@@ -74,14 +93,7 @@ export const policyRoutes: readonly Route[] = [
     summary: "Add a rule to those of the cluster",
     description: "Adds a rule, for all nodes.",
     permission: "admin",
-    // Options are sent as headers, because older nodes refuse unknown query parameters.
-    headers: {
-      ...asOfHeader,
-      "Keva-Keep-Admin": {
-        ...textParameter("true: refuse a first rule that shuts out its author.", "true"),
-        read: (request) => ({ keepAdmin: request.header("keva-keep-admin") === "true" }),
-      },
-    },
+    headers: changeHeaders,
     body: schemaValidatedBody({
       schema: z.lazy(() => z.strictObject({ rule: z.string() })),
       example: { rule: "p, ci, app/, write" },
@@ -108,7 +120,7 @@ export const policyRoutes: readonly Route[] = [
     summary: "Remove a rule from those of the cluster",
     description: "Removes a rule that was added by POST.",
     permission: "admin",
-    headers: asOfHeader,
+    headers: changeHeaders,
     query: {
       rule: required(
         optionalTextParameter("The rule as GET /v1/policy shows it.", "p, ci, app/, write"),
@@ -116,7 +128,13 @@ export const policyRoutes: readonly Route[] = [
       ),
     },
     answer: { description: "The rule is gone.", schema: changeAnswer },
-    errors: [...ADMIN_CHANGE_ERRORS, "policyMissing", "policyInvalid"],
+    errors: [
+      ...ADMIN_CHANGE_ERRORS,
+      "policyMissing",
+      "policyInvalid",
+      "policyLocksOut",
+      "upgradeIncomplete",
+    ],
     run: ({ service, caller, query, options }) =>
       service.auth.policies.remove(caller, query.rule, options),
   }),
@@ -125,7 +143,8 @@ export const policyRoutes: readonly Route[] = [
     path: "/v1/policy/test",
     id: "testPolicy",
     summary: "Whether somebody may do something, and by which rule",
-    description: "Whether somebody may do something, and which rule decides.",
+    description: "Whether a request with any credential of the name would be allowed, and which " +
+      "rule decides. For a name without credentials, it tells what one without roles could do.",
     permission: "admin",
     body: schemaValidatedBody({
       schema: questionSchema,
@@ -139,10 +158,13 @@ export const policyRoutes: readonly Route[] = [
       description: "The verdict.",
       schema: () =>
         z.strictObject({
-          allowed: z.boolean(),
-          roles: z.array(z.string()),
-          by: sourcedRule().nullable(),
+          ...verdict(),
           inForce: z.boolean(),
+          credentials: z.array(z.strictObject({
+            kind: z.enum(["token", "invitation", "certificate"]),
+            ...verdict(),
+            hasEnded: z.boolean().optional(),
+          })).optional(),
         }),
     },
     errors: [...READ_ERRORS, "bodyInvalid", "valueTooLarge"],

@@ -4,6 +4,7 @@ import * as z from "zod";
 import type { NewToken } from "../../service/mod.ts";
 import { jsonRoute, mapOk, schemaValidatedBody } from "../http/define_route.ts";
 import { ADMIN_CHANGE_ERRORS, READ_ERRORS, type Route, WRITE_ERRORS } from "../http/route.ts";
+import { certificates } from "./authority_routes.ts";
 import { asOfHeader, optionalTextParameter, required } from "./parameters.ts";
 
 const named = () => ({
@@ -109,8 +110,10 @@ export const tokenRoutes: readonly Route[] = [
     method: "DELETE",
     path: "/v1/tokens",
     id: "revokeToken",
-    summary: "Let a token count no more",
-    description: "Lets a token or an invitation for it count no more, on any node.",
+    summary: "Revoke a token, or all that has its name",
+    description:
+      "Ends a name on all nodes, with its token, invitation, certificates and rules. An id " +
+      "ends only that token or invitation, and the rules if the name has no other credential.",
     permission: "admin",
     headers: asOfHeader,
     query: {
@@ -121,9 +124,15 @@ export const tokenRoutes: readonly Route[] = [
     },
     answer: {
       description: "It counts no more.",
-      schema: () => z.strictObject({ name: z.string(), ...change() }),
+      schema: () =>
+        z.strictObject({
+          name: z.string(),
+          ...change(),
+          tokenId: z.string().optional(),
+          certificates: certificates().optional(),
+        }),
     },
-    errors: [...ADMIN_CHANGE_ERRORS, "tokenMissing"],
+    errors: [...ADMIN_CHANGE_ERRORS, "tokenMissing", "upgradeIncomplete"],
     run: ({ service, caller, query, options }) =>
       service.auth.tokens.revoke(caller, query.name, options),
   }),

@@ -4,6 +4,7 @@ import { Argument, Command, InvalidArgumentError, Option } from "@commander-js/e
 import { limits, printableText, usageError } from "../../base/mod.ts";
 import type { CertificateList, CertificateView, Rotation } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
+import { reportRevocation } from "../io/access_change.ts";
 import { connect } from "../connect/connect.ts";
 import { printNotice, reportUnconfirmedNodes } from "../io/messages.ts";
 import { clientCommand, durationMs, timeoutOption } from "../io/options.ts";
@@ -36,6 +37,9 @@ Examples:
   keva ca issue system:apiserver --days 90 --out apiserver.pem`;
 
 const REVOKE_EPILOGUE = `
+A name ends with all its certificates, its token and its rules. An id ends only that certificate, and
+the rules if the name has no other credential. So issue a replacement first, and then revoke by id.
+
 When the command has ended, all reachable nodes refuse the certificate and have closed its
 connections. It lists the nodes that have not confirmed this.
 
@@ -129,7 +133,7 @@ function listCommand(context: Context) {
 function revokeCommand(context: Context) {
   return clientCommand("revoke")
     .summary("revoke client certificates")
-    .description("Revokes a client certificate, or all that have a name.")
+    .description("Revokes a client certificate, or a name with all its credentials and rules.")
     .addArgument(
       withCompletionKind(
         "certificate",
@@ -140,9 +144,10 @@ function revokeCommand(context: Context) {
     .addHelpText("after", REVOKE_EPILOGUE)
     .action(async (nameOrId, options) => {
       const client = await connect(context, options);
-      const { revoked, pending } = await client.revokeCertificate(nameOrId);
+      const { revoked, ...change } = await client.revokeCertificate(nameOrId);
       context.stdout.write(revokedText(revoked));
-      reportUnconfirmedNodes(context, pending, "may still accept the certificate");
+      if (change.tokenId) printNotice(context, `revoked its token or invitation ${change.tokenId}`);
+      reportRevocation(context, change, "certificate");
     });
 }
 

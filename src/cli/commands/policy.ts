@@ -1,9 +1,9 @@
 /** `keva policy`: shows, changes and tests the rules of access control. */
 
 import { Argument, Command } from "@commander-js/extra-typings";
-import { CommandError, printableText, usageError } from "../../base/mod.ts";
+import { parseRule } from "../../access/mod.ts";
+import { CommandError, latin1Bytes, printableText, usageError } from "../../base/mod.ts";
 import {
-  KevaError,
   type PolicyChange,
   type PolicyRule,
   type PolicyVerdict,
@@ -12,8 +12,9 @@ import {
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
-import { reportUnconfirmedNodes, warn } from "../io/messages.ts";
+import { reportUnconfirmedNodes } from "../io/messages.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
+import { checkPrefixReach, rawPrefixOption } from "../io/prefix_reach.ts";
 import { table } from "../io/table.ts";
 import { withCompletionKind } from "../io/value_kind.ts";
 
@@ -22,6 +23,7 @@ A rule is one line in the format of Casbin:
 
   p, SUBJECT, PREFIX, ACTION          allows ACTION on keys that begin with PREFIX
   p, SUBJECT, PREFIX, ACTION, deny    denies it, even if other rules allow it
+  p, SUBJECT, KEY, ACTION, exact      allows it for one key
   g, NAME, role:ROLE                  gives NAME a role
 
 SUBJECT is the name of a token or client certificate, or a role as role:ROLE. A token gets roles
@@ -30,10 +32,12 @@ of the cluster) or admin (change tokens, keys and the policy); consume means rea
 produce means write. PREFIX is written as in a URL (%2C is a comma). * means every key; use it for
 inspect and admin too. In a name, write %2C for a comma, %22 for a quote and %25 for a percent sign.
 
-As soon as there is one rule, everything that no rule allows is refused. The operator token of a
-node is always allowed to do everything: see "keva token create --help".`;
+Everything that no rule allows is refused, unless a node needs no credentials. The operator token of
+a node is always allowed to do everything: see "keva token create --help".`;
 
 const ADD_EPILOGUE = `
+The prefix of a rule that allows must end with a slash, so that app does not reach apple/.
+
 When the command has ended, all reachable nodes apply the rule. It lists the nodes that have not
 confirmed it.
 
@@ -51,12 +55,14 @@ Examples:
   keva policy list --endpoints host2:3801`;
 
 const TEST_EPILOGUE = `
-The exit code is 1 if the action is refused. The roles of a token are added automatically.
+The exit code is 1 if the action is refused. It is allowed if a request with any valid token,
+certificate or invitation of the name would be; if they differ, each is shown.
 
 Examples:
   keva policy test ci write app/config
   keva policy test ann admin --role operations`;
 
+const FORCE = "do it even if you lose the permission admin by it";
 const ACTIONS = ["read", "write", "watch", "inspect", "admin"] as const;
 
 export function policyCommand(context: Context) {
@@ -95,10 +101,18 @@ function addCommand(context: Context) {
     .summary("add a rule to the cluster")
     .description("Adds a rule that the cluster stores.")
     .argument("<rule>", 'for example "p, ci, app/, write"; see "keva policy --help"')
-    .option("--force", "add the first rule even if you lose the permission admin by it")
+    .addOption(rawPrefixOption())
+    .option("--force", FORCE)
     .addOption(timeoutOption())
     .addHelpText("after", ADD_EPILOGUE)
     .action(async (rule, options) => {
+      const parsed = parseRule(rule);
+      if (parsed.ok && parsed.value.kind === "permission") {
+        const { prefix, effect, isExact } = parsed.value;
+        if (effect === "allow" && !isExact && prefix !== "") {
+          checkPrefixReach(latin1Bytes(prefix), options);
+        }
+      }
       const keepAdmin = options.force !== true;
       const client = await connect(context, options);
       printChange(context, "added", await client.addPolicy(rule, { keepAdmin }));
@@ -112,17 +126,12 @@ function removeCommand(context: Context) {
     .addArgument(
       withCompletionKind("rule", new Argument("<rule>", 'the rule as "keva policy list" shows it')),
     )
+    .option("--force", FORCE)
     .addOption(timeoutOption())
     .action(async (rule, options) => {
       const client = await connect(context, options);
-      printChange(context, "removed", await client.removePolicy(rule));
-      const error = await client.policy().then(() => null, (error: unknown) => error);
-      if (!(error instanceof KevaError && error.code === "forbidden")) return;
-      warn(
-        context,
-        "you have lost the permission admin; another administrator can add the rule again, and so " +
-          "can the operator.token in the data directory of a node",
-      );
+      const keepAdmin = options.force !== true;
+      printChange(context, "removed", await client.removePolicy(rule, { keepAdmin }));
     });
 }
 
@@ -176,8 +185,24 @@ function describe({ inForce, rules }: PolicyView): string {
   return table([["RULE", "FROM"], ...rows]);
 }
 
-function reason({ by, inForce }: PolicyVerdict): string {
+function reason(verdict: PolicyVerdict): string {
+  const { credentials, inForce } = verdict;
   if (!inForce) return "there is no policy";
+  if (credentials?.length === 0) {
+    return `${ground(verdict)}; the cluster has no credential of this name`;
+  }
+  const isAlike = (credentials ?? []).every(({ allowed, hasEnded }) =>
+    allowed === verdict.allowed && !hasEnded
+  );
+  if (isAlike) return ground(verdict);
+  return (credentials ?? []).map((one) =>
+    one.hasEnded
+      ? `its ${one.kind} has ended`
+      : `its ${one.kind} is ${one.allowed ? "allowed" : "refused"}: ${ground(one)}`
+  ).join("; ");
+}
+
+function ground({ by }: Pick<PolicyVerdict, "by">): string {
   return by === null ? "no rule allows it" : named(by);
 }
 

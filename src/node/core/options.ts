@@ -17,6 +17,7 @@ import {
   utf8,
 } from "../../base/mod.ts";
 import type { KeysByNode } from "../../peers/mod.ts";
+import type { KvState, Write } from "../../kv/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import type { StartupLoadProgress } from "../../storage/mod.ts";
 
@@ -63,6 +64,8 @@ export type NodeOptions = {
   readonly version: string;
   /** The highest format level that this node supports. Lower than the default only in tests. */
   readonly levelMax?: number;
+  /** What to write together with a raise of the format level, unless the cluster is new. */
+  readonly planUpgrade?: (state: KvState, level: number) => Write;
   readonly clusterName: string;
   /** All nodes of the configuration, including this one. They are the voters of a new cluster. */
   readonly members: readonly NodeMember[];

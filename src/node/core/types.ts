@@ -270,6 +270,8 @@ export type ClientsStatus = Pick<
   | "isCaRotating"
   | "fullPrefixes"
   | "endingCredentials"
+  | "upgradeRule"
+  | "isPolicyOpen"
 >;
 
 export type NodeMetrics = {

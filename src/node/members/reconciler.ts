@@ -114,7 +114,9 @@ export class Reconciler {
     if (present.length < needed || common === 0 || this.#isBusy) return;
     if (common > state().level) {
       this.#isBusy = true;
-      const raise = raiseLevelCommand(state().records("setting"), common);
+      const isRestored = this.#parts.epoch.some((byte) => byte !== 0);
+      const upgrade = isRestored ? node.planUpgrade?.(state(), common) : undefined;
+      const raise = raiseLevelCommand(state().records("setting"), common, upgrade);
       void execute(raise, this.#now + limits.requestTimeoutMs).then(({ ok }) => {
         this.#isBusy = false;
         if (ok) input(() => this.tick());

@@ -18,7 +18,7 @@ import {
   type Secret,
   utf8,
 } from "../../base/mod.ts";
-import type { KeyRange } from "../../kv/mod.ts";
+import type { KeyRange, Revision } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import { callerNameFromCommonName } from "../../access/mod.ts";
 import {
@@ -31,6 +31,7 @@ import {
 import { deny } from "../denial.ts";
 import { FORMER_OWNERS } from "./former_owners.ts";
 import { uncorrectedClusterTimeMs } from "./login_records.ts";
+import { existingNames } from "./names.ts";
 import { ENFORCEMENT } from "./policy_in_force.ts";
 import { readFailure, refusal, type ServiceError } from "../errors.ts";
 import {
@@ -93,6 +94,8 @@ export class Authentication {
   readonly #certified = new Map<string, Identified>();
   /** Caches callers with certificates that the cluster has issued, by fingerprint. */
   readonly #issued = new Map<string, Identified>();
+  /** The revision since which each name exists. */
+  #names = new Map<string, Revision>();
   /** The state's `recordsVersion` when `#holders` was built, to notice changes of tokens. */
   #version = -1;
   #isEnforced = false;
@@ -122,10 +125,12 @@ export class Authentication {
     return deny(this.#options.replica, reason);
   }
 
-  /** The roles of the token with this name, if there is one. It may be any node's operator token. */
-  rolesOf(name: string): readonly string[] {
-    if (name.startsWith(OPERATOR_NAME_PREFIX)) return [OPERATOR_ROLE];
-    return TOKENS.get(this.#options.replica.state, name)?.check.roles ?? [];
+  /** The holder of a name, with the roles of its token. It may be any node's operator token. */
+  holderOf(name: string): Caller {
+    if (name.startsWith(OPERATOR_NAME_PREFIX)) return { name, roles: [OPERATOR_ROLE] };
+    this.follow();
+    const roles = TOKENS.get(this.#options.replica.state, name)?.check.roles ?? [];
+    return { name, roles, since: this.#names.get(name) ?? 0 };
   }
 
   /** The keys that the owner of a lease could write, if its token was revoked after the grant. */
@@ -147,6 +152,7 @@ export class Authentication {
    * permissions are cached by caller.
    */
   #named(commonName: string, fingerprint: string | undefined): Identified {
+    this.follow();
     const cache = fingerprint === undefined ? this.#certified : this.#issued;
     const known = cache.get(fingerprint ?? commonName);
     if (known !== undefined) return known;
@@ -161,6 +167,8 @@ export class Authentication {
     const identified = ok({
       name: name.value,
       roles: [],
+      // A node that is behind may not know the name yet, which must not make it an old one.
+      since: fingerprint === undefined ? 0 : this.#names.get(name.value) ?? Infinity,
       ...short,
       ...fingerprint && { fingerprint },
     });
@@ -207,9 +215,11 @@ export class Authentication {
     this.#version = recordsVersion;
     this.#isEnforced = ENFORCEMENT.get(replica.state) === true;
     this.#known.clear();
+    this.#issued.clear();
     this.#holders.clear();
+    this.#names = existingNames(replica);
     for (const { name, check } of TOKENS.all(replica.state)) {
-      const caller = { name, roles: check.roles, token: check.id };
+      const caller = { name, roles: check.roles, since: this.#names.get(name), token: check.id };
       const { id, endsAtMs = Infinity } = check;
       if (nowMs < endsAtMs - (hadExpired.has(id) ? STEP_BACK_MS_MAX : 0)) {
         this.#holders.set(id, { caller, check });

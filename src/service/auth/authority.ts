@@ -40,12 +40,17 @@ import {
   AUTHORITY,
   type Authority,
   CERTIFICATES,
+  certificateView,
   type ClientCertificate,
   storedAuthority,
   storedCertificates,
   trustedCertificates,
 } from "./authority_records.ts";
 import { newAuthority, signCertificate, type SigningPorts } from "./authority_signing.ts";
+import { holderOf, keepNames } from "./names.ts";
+import { planNewCredential } from "./new_credential.ts";
+import type { PolicyInForce } from "./policy_in_force.ts";
+import { revoke } from "./revocation.ts";
 import { type Answer, refusal, type ServiceError } from "../errors.ts";
 import { linearize } from "../linearize.ts";
 import { updateRecords, waitUntilApplied } from "../record_change.ts";
@@ -68,6 +73,9 @@ export type AuthorityDependencies = SigningPorts & {
 export type AuthorityServiceOptions = AdminDependencies & {
   /** The signer and other parts needed to change the authority. Without them, it is read-only. */
   readonly authority?: AuthorityDependencies | undefined;
+  readonly policy?: PolicyInForce | undefined;
+  /** Whether every client must authenticate. */
+  readonly required?: boolean | undefined;
 };
 
 export type ClientCertificateRequest = {
@@ -86,6 +94,7 @@ type Change = AdminChangeContext & {
 /** The maximum length of a common name in X.509. */
 const NAME_LENGTH_MAX = 64;
 const NAMES_SHOWN_MAX = 20;
+const SPARE_OPERATIONS = 4;
 
 const MISSING = refusal("authorityMissing", "This cluster has no CA.");
 
@@ -140,7 +149,10 @@ export class AuthorityService {
     return gate.read(caller, () => {
       const authority = this.#stored();
       if (!authority.ok) return authority;
-      return ok({ ...idsOf(authority.value), certificates: storedCertificates(replica).map(view) });
+      return ok({
+        ...idsOf(authority.value),
+        certificates: storedCertificates(replica).map(certificateView),
+      });
     });
   }
 
@@ -155,32 +167,26 @@ export class AuthorityService {
       if (!issued.ok) return issued;
       const { certificate, revision } = issued.value;
       return ok({
-        ...view(issued.value),
+        ...certificateView(issued.value),
         certificate,
         ...await waitUntilApplied(this.#options, revision),
       });
     });
   }
 
-  /** Revokes the certificate with this id, or else all with this name. */
+  /** Revokes the certificate with this id, or else ends the name of a certificate. */
   revoke(caller: Caller, nameOrId: string, options: AdminOptions): Answer<Revocation> {
     return this.#change(caller, { action: "ca revoke", ...options }, async (change) => {
       const all = storedCertificates(this.#options.replica);
-      const byId = all.filter(({ id }) => id === nameOrId.toLowerCase());
-      const found = byId.length > 0 ? byId : all.filter(({ name }) => name === nameOrId);
-      const revoked = found.filter(({ revision }) => revision <= change.asOf);
-      if (revoked.length === 0) {
-        const detail = found.length === 0
-          ? "No certificate has this name or id."
-          : "The certificate is newer than this request, and stays.";
-        return err(refusal("certificateMissing", detail));
-      }
-      const changed = await this.#write(deletions(revoked), change);
-      if (!changed.ok) return changed;
-      return ok({
-        revoked: revoked.map(view),
-        ...await waitUntilApplied(this.#options, changed.value),
-      });
+      const byId = all.find(({ id }) => id === nameOrId.toLowerCase());
+      const found = byId ?? all.find(({ name }) => name === nameOrId);
+      const missing = refusal("certificateMissing", "No certificate has this name or id.");
+      if (found === undefined) return err(missing);
+      const request = { ...change, name: holderOf(found), id: byId?.id, missing };
+      const ended = await revoke({ ...this.#options, log: this.#parts.log }, request);
+      if (!ended.ok) return ended;
+      const { certificates: revoked = [], ...rest } = ended.value;
+      return ok({ revoked, ...rest });
     });
   }
 
@@ -217,7 +223,7 @@ export class AuthorityService {
       const refused = force ? null : this.#checkFinish(all, former.id);
       if (refused !== null) return err(refused);
       const revoked = all.filter((one) => one.authority === former.id);
-      const mutations = [AUTHORITY.set(authority), ...deletions(revoked)];
+      const mutations = [AUTHORITY.set(authority), ...this.#deletions(revoked)];
       const changed = await this.#write(mutations, change);
       if (!changed.ok) return changed;
       this.#parts.log.info("rotation finished", { authority: authority.id, former: former.id, by });
@@ -242,6 +248,11 @@ export class AuthorityService {
     if (earlier !== undefined) return ok(earlier);
     // A delayed request must not reissue a certificate that was revoked after it was sent.
     if (replica.state.recordDeletedAt > change.asOf) return err(OUTDATED_REQUEST_ERROR);
+    const fresh = planNewCredential(this.#options, {
+      name: holderOf(request),
+      isCertificate: true,
+    });
+    if (!fresh.ok) return err(refusal("certificateInvalid", fresh.error));
     const isFull = all.length >= limits.clientCertificatesMax;
     const expired = isFull ? all.filter((one) => this.#hasExpired(one)) : [];
     if (isFull && expired.length === 0) {
@@ -252,9 +263,17 @@ export class AuthorityService {
     if (!signed.ok) return invalid(signed.error);
     const fingerprint = this.#sha256(signed.value.certificate);
     const made = { ...signed.value, name, authority: authority.id, keyHash: key, fingerprint };
-    const written = await this.#write([...deletions(expired), CERTIFICATES.set(made)], change);
+    const mutations = [...this.#deletions(expired), ...fresh.value, CERTIFICATES.set(made)];
+    const written = await this.#write(mutations, change);
     if (!written.ok) return written;
     return ok({ ...made, revision: written.value });
+  }
+
+  /** Deletes certificates whose names go on, so that they can be renewed. */
+  #deletions(certificates: readonly CertificateView[]): Write["mutations"] {
+    const kept = keepNames(this.#options.replica, certificates.map(holderOf));
+    const room = limits.operationsPerLargeCommandMax - certificates.length - SPARE_OPERATIONS;
+    return [...certificates.map(({ id }) => CERTIFICATES.delete(id)), ...kept.slice(0, room)];
   }
 
   #checkFinish(all: readonly CertificateView[], former: string): ServiceError | null {
@@ -279,7 +298,7 @@ export class AuthorityService {
       ...idsOf(authority),
       certificates: trustedCertificates(authority),
       isChanged: revoked !== undefined,
-      revoked: revoked?.map(view) ?? [],
+      revoked: revoked?.map(certificateView) ?? [],
       ...await waitUntilApplied(this.#options, authority.revision),
     };
   }
@@ -339,14 +358,6 @@ function checkName(name: string): string | null {
   return spelled.ok ? null : spelled.error;
 }
 
-function deletions(certificates: readonly CertificateView[]): Write["mutations"] {
-  return certificates.map(({ id }) => CERTIFICATES.delete(id));
-}
-
 function idsOf({ id, former }: Authority): AuthorityIds {
   return { authority: id, former: former?.id ?? null };
-}
-
-function view({ id, name, authority, expiresMs }: CertificateView): CertificateView {
-  return { id, name, authority, expiresMs };
 }

@@ -65,6 +65,12 @@ export function storedCertificates({ state }: Replica): WithRevision<ClientCerti
   return CERTIFICATES.all(state).sort((a, b) => a.revision - b.revision);
 }
 
+export function certificateView(
+  { id, name, authority, expiresMs }: CertificateView,
+): CertificateView {
+  return { id, name, authority, expiresMs };
+}
+
 export function readTrustStore(replica: Replica): ClusterTrustStore | undefined {
   const authority = storedAuthority(replica);
   const fingerprints = storedCertificates(replica).map(({ fingerprint }) => fingerprint);

@@ -1,6 +1,6 @@
 /**
  * Access control of a node: `Authentication` identifies the caller, and the policy says what it may
- * do. Without a policy, every caller may do everything.
+ * do. Only a node that needs no credentials can be without a policy, and is then open to all.
  *
  * Invariant: a refusal does not depend on stored data, and so cannot reveal it.
  */
@@ -14,7 +14,7 @@ import {
   printableText,
   type Result,
 } from "../../base/mod.ts";
-import type { KeyRange } from "../../kv/mod.ts";
+import type { KeyRange, Revision } from "../../kv/mod.ts";
 import {
   type Access,
   type Caller,
@@ -76,6 +76,14 @@ export class GuardedAccess implements Access {
     });
   }
 
+  readsSince(caller: Caller): Revision {
+    const permissions = this.#permissionsOf(caller);
+    if (!permissions.ok) return Infinity;
+    if (permissions.value === null || permissions.value.of(caller).allows("admin")) return 0;
+    // The cluster learns of a name from an external CA only by a rule.
+    return caller.since || this.#policy.firstRuleAt(caller.name ?? "");
+  }
+
   actsFor(caller: Caller, owner: LeaseOwner): boolean {
     const permissions = this.#permissionsOf(caller);
     if (!permissions.ok || permissions.value === null) return permissions.ok;
@@ -109,7 +117,7 @@ export class GuardedAccess implements Access {
   }
 
   #callerOf({ account: name }: LeaseOwner): Caller {
-    return { name, roles: this.#authentication.rolesOf(name) };
+    return this.#authentication.holderOf(name);
   }
 
   #writableBy(owner: LeaseOwner, permissions: Permissions): readonly KeyRange[] {

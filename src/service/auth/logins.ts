@@ -26,6 +26,8 @@ import {
 } from "./login_records.ts";
 import { waitUntilApplied } from "../record_change.ts";
 import { updateAccess } from "./audit.ts";
+import { planNewCredential } from "./new_credential.ts";
+import { checkPolicyEnforced } from "./upgrade_rule.ts";
 import { rulesOfName } from "./token_rules.ts";
 import {
   loginTokenText,
@@ -105,7 +107,8 @@ export class Logins {
       // The inviter's credential is looked up first, because it could be revoked during a wait.
       const author = findInviterCredential(replica, caller);
       if (!author.ok) return author;
-      const tooOld = await commands.checkLevel(LOGIN_FORMAT_LEVEL, deadlineAt);
+      const tooOld = await commands.checkLevel(LOGIN_FORMAT_LEVEL, deadlineAt) ??
+        (roles.length > 0 ? await checkPolicyEnforced(this.#options, deadlineAt) : null);
       if (tooOld !== null) return err(tooOld);
       const origin = await this.#origin(deadlineAt);
       if (origin === null) return err(NOT_READY);
@@ -113,6 +116,8 @@ export class Logins {
       if (TOKENS.get(state, name) !== undefined) return err(nameTakenError(replica, name));
       const changedAt = Math.max(state.recordDeletedAt, LOGINS.revision(state, name));
       if (changedAt > asOf) return err(OUTDATED_REQUEST_ERROR);
+      const fresh = planNewCredential(this.#options, { name });
+      if (!fresh.ok) return err(refusal("tokenExists", fresh.error));
       const others = LOGINS.all(state).filter((login) => login.name !== name);
       const ended = others.filter((login) => checkInvitationUsable(login, replica) !== null);
       if (others.length - ended.length >= limits.loginsMax) {
@@ -143,7 +148,11 @@ export class Logins {
         TOKENS.unchanged(state, name),
         ...[name, ...swept].map((each) => LOGINS.unchanged(state, each)),
       ];
-      const mutations = [...swept.map((each) => LOGINS.delete(each)), LOGINS.set(login)];
+      const mutations = [
+        ...swept.map((each) => LOGINS.delete(each)),
+        ...fresh.value,
+        LOGINS.set(login),
+      ];
       const write = { checks, mutations };
       const changed = await updateAccess(this.#options, write, { by: caller.name, deadlineAt });
       if (!changed.ok) return changed;

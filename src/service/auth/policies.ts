@@ -11,10 +11,11 @@ import {
   hasOnlyTokenOrRoleNames,
   parseCallerName,
   parseRule,
-  roleSubject,
+  type Permissions,
   type Rule,
   ruleText,
   type RuleWithLocation,
+  UPGRADE_RULE,
 } from "../../access/mod.ts";
 import {
   ANY_NAMES_FORMAT_LEVEL,
@@ -28,7 +29,14 @@ import {
   SHARING_FORMAT_LEVEL,
   utf8,
 } from "../../base/mod.ts";
-import type { OwnPermissions, PolicyChange, PolicyVerdict, PolicyView } from "../../wire/mod.ts";
+import type { Revision } from "../../kv/mod.ts";
+import type {
+  CredentialVerdict,
+  OwnPermissions,
+  PolicyChange,
+  PolicyVerdict,
+  PolicyView,
+} from "../../wire/mod.ts";
 import { type Caller, OPERATOR_ROLE } from "../access.ts";
 import {
   type AdminDependencies,
@@ -39,14 +47,16 @@ import { type Answer, refusal, type ServiceError, UPGRADE_INCOMPLETE } from "../
 import {
   ENFORCEMENT,
   POLICY_NEEDS_AUTHENTICATION,
-  policyExistenceGuard,
   type PolicyInForce,
   ruleRecord,
   RULES,
 } from "./policy_in_force.ts";
 import { type ConditionalRecordWrite, waitUntilApplied } from "../record_change.ts";
 import { updateAccess } from "./audit.ts";
-import { TOKENS } from "./token_text.ts";
+import { checkInvitationUsable, hasTokenExpired } from "./login_records.ts";
+import { credentialsOf, existingNames } from "./names.ts";
+import { LAST_RULES } from "./revocation.ts";
+import { checkPolicyEnforced } from "./upgrade_rule.ts";
 
 export type PoliciesOptions = AdminDependencies & {
   readonly hash: Hash;
@@ -54,10 +64,12 @@ export type PoliciesOptions = AdminDependencies & {
   readonly policy: PolicyInForce;
   /** Whether every client must authenticate. */
   readonly required: boolean;
+  /** Whether clients may use certificates of an external CA, whose names are unknown here. */
+  readonly acceptsCertificates?: boolean;
 };
 
-type AddOptions = AdminOptions & {
-  /** Whether to refuse a first rule that would leave the caller unable to change the policy. */
+type ChangeOptions = AdminOptions & {
+  /** Whether to refuse a change that would leave the caller unable to change the policy. */
   readonly keepAdmin?: boolean;
 };
 
@@ -106,9 +118,9 @@ export class Policies {
   add(
     caller: Caller,
     text: string,
-    { keepAdmin = false, ...options }: AddOptions = {},
+    { keepAdmin = false, ...options }: ChangeOptions = {},
   ): Answer<PolicyChange> {
-    const { gate, commands, replica, required, policy } = this.#options;
+    const { gate, commands, replica, required } = this.#options;
     const action = { action: "policy add", ...options };
     return gate.change(caller, action, async ({ asOf, deadlineAt }) => {
       const rule = ruleOf(text);
@@ -116,6 +128,9 @@ export class Policies {
       if (!required && ENFORCEMENT.get(replica.state) === undefined) {
         return err(refusal("policyInvalid", POLICY_NEEDS_AUTHENTICATION));
       }
+      if (rule.value === UPGRADE_RULE) return err(ONLY_BY_UPGRADE);
+      const open = await checkPolicyEnforced(this.#options, deadlineAt);
+      if (open !== null) return err(open);
       if (utf8(ruleText(rule.value)).length > limits.policyRuleBytesMax) return err(TOO_LONG);
       if (!hasOnlyTokenOrRoleNames(rule.value)) {
         const refused = await commands.checkLevel(ANY_NAMES_FORMAT_LEVEL, deadlineAt);
@@ -128,22 +143,24 @@ export class Policies {
       if (RULES.names(replica.state).length >= limits.policyRulesMax) {
         return err(refusal("recordsFull", `There are ${limits.policyRulesMax} rules already.`));
       }
-      if (keepAdmin && required && !policy.exists && !leavesAdmin(rule.value, caller)) {
-        return err(refusal("policyLocksOut", lockedOut(caller.name ?? "")));
+      if (keepAdmin && this.#locksOut(caller, (rules) => [...rules, rule.value])) {
+        return err(lockedOut(caller));
       }
       const record = ruleRecord(this.#options.hash, rule.value);
-      const isNew = RULES.isAt(record.name, 0);
-      const same = policyExistenceGuard(replica);
       return await this.#change(caller, rule.value, {
-        checks: [isNew, ...same.checks],
-        mutations: [RULES.set(record), ...same.mutations],
-        conflict: (failed) => failed === isNew ? EXISTS : OUTDATED_REQUEST_ERROR,
+        checks: [RULES.isAt(record.name, 0)],
+        mutations: [RULES.set(record)],
+        conflict: () => EXISTS,
       }, deadlineAt);
     });
   }
 
-  remove(caller: Caller, text: string, options: AdminOptions = {}): Answer<PolicyChange> {
-    const { gate, replica } = this.#options;
+  remove(
+    caller: Caller,
+    text: string,
+    { keepAdmin = false, ...options }: ChangeOptions = {},
+  ): Answer<PolicyChange> {
+    const { gate, replica, policy } = this.#options;
     const action = { action: "policy remove", ...options };
     return gate.change(caller, action, async ({ asOf, deadlineAt }) => {
       const rule = ruleOf(text);
@@ -157,10 +174,16 @@ export class Policies {
       if (found.some(({ revision }) => revision > asOf)) {
         return err(refusal("policyMissing", "The rule is newer than this request, and stays."));
       }
+      const isKept = (one: Rule) => found.every(({ rule }) => rule !== one);
+      if (keepAdmin && this.#locksOut(caller, (rules) => rules.filter(isKept))) {
+        return err(lockedOut(caller));
+      }
+      const guard = policy.guardRemoval(found.map(({ name }) => name));
+      if (guard === null) return err(LAST_RULES);
       return await this.#change(caller, rule.value, {
-        checks: found.map(({ name, revision }) => RULES.isAt(name, revision)),
+        checks: [...found.map(({ name, revision }) => RULES.isAt(name, revision)), ...guard],
         mutations: found.map(({ name }) => RULES.delete(name)),
-        conflict: () => missing,
+        conflict: (failed) => guard.includes(failed) ? OUTDATED_REQUEST_ERROR : missing,
       }, deadlineAt);
     });
   }
@@ -170,24 +193,54 @@ export class Policies {
     return this.#options.gate.read(caller, () => this.#decide(question));
   }
 
-  #decide(
-    { name: given, roles, action, key }: PolicyQuestion,
-  ): Result<PolicyVerdict, ServiceError> {
-    const { replica, policy } = this.#options;
+  /** Decides for each credential of the name, because only its token has roles of its own. */
+  #decide({ name: given, roles, ...asked }: PolicyQuestion): Result<PolicyVerdict, ServiceError> {
+    const { replica, policy, clock, acceptsCertificates } = this.#options;
     const permissions = policy.permissions();
     if (!permissions.ok) return permissions;
     const parsed = parseCallerName(given);
-    const name = parsed.ok ? parsed.value : null; // no rule applies to an invalid name
-    const token = name === null ? undefined : TOKENS.get(replica.state, name);
-    const who: CallerNameAndRoles = {
-      name,
-      roles: [...new Set([...token?.check.roles ?? [], ...roles])],
+    const name = parsed.ok ? parsed.value : ""; // no rule applies to an invalid name
+    const { token, login, certificates } = credentialsOf(replica, name);
+    const judge = (own: readonly string[], since: Revision | undefined) => {
+      const who = { name, roles: [...new Set([...own, ...roles])], since };
+      return { ...this.#explain(permissions.value, who, asked), roles: who.roles };
     };
-    const { value } = permissions;
-    if (value === null) return ok({ allowed: true, roles: who.roles, by: null, inForce: false });
-    const { allowed, by } = value.explain(who, action, key);
-    const rule = by === null ? undefined : policy.rules.find((one) => hasRow(one.rule, by));
-    return ok({ allowed, roles: who.roles, by: rule ? view(rule) : null, inForce: true });
+    const since = existingNames(replica).get(name);
+    const credentials: CredentialVerdict[] = [];
+    const add = (kind: CredentialVerdict["kind"], own: readonly string[], hasEnded: boolean) => {
+      const ended = hasEnded && { allowed: false, by: null, hasEnded };
+      credentials.push({ kind, ...judge(own, since), ...ended });
+    };
+    if (token) add("token", token.check.roles, hasTokenExpired(replica, name));
+    if (login) add("invitation", login.check.roles, checkInvitationUsable(login, replica) !== null);
+    if (certificates.length > 0) {
+      add("certificate", [], certificates.every(({ expiresMs }) => expiresMs < clock.wallTime()));
+    }
+    const { allowed, by, roles: considered } = credentials.find((one) => one.allowed) ??
+      credentials[0] ?? judge([], acceptsCertificates ? 0 : undefined);
+    return ok({ allowed, roles: considered, by, inForce: permissions.value !== null, credentials });
+  }
+
+  #explain(
+    permissions: Permissions | null,
+    who: CallerNameAndRoles,
+    { action, key }: Pick<PolicyQuestion, "action" | "key">,
+  ): Pick<PolicyVerdict, "allowed" | "by"> {
+    if (permissions === null) return { allowed: true, by: null };
+    const own = permissions.explain(who, action, key);
+    // A watch delivers values, so it needs `read` too.
+    const read = action === "watch" && own.allowed ? permissions.explain(who, "read", key) : own;
+    const { allowed, by } = read.allowed ? own : read;
+    const rule = by && this.#options.policy.rules.find((one) => hasRow(one.rule, by));
+    return { allowed, by: rule ? view(rule) : null };
+  }
+
+  /** Whether `caller` would lose the permission `admin` by a change of the rules. */
+  #locksOut(caller: Caller, change: (rules: Rule[]) => Rule[]): boolean {
+    const { policy } = this.#options;
+    if (!policy.exists || caller.roles.includes(OPERATOR_ROLE)) return false;
+    const rules = change(policy.rules.map(({ rule }) => rule));
+    return !policy.permissionsWith(rules).of(caller).allows("admin");
   }
 
   async #change(
@@ -212,22 +265,14 @@ function perAction(rule: Rule): Rule[] {
 }
 
 const EXISTS = refusal("policyExists", "The cluster has this rule already.");
+const ONLY_BY_UPGRADE = refusal("policyInvalid", "Only an upgrade adds this rule.");
 const TOO_LONG = refusal(
   "policyInvalid",
   `The rule is not valid: with its escapes it has more than ${limits.policyRuleBytesMax} bytes.`,
 );
 
-/** Whether `caller` could still change the policy if `rule` were its only rule. */
-function leavesAdmin(rule: Rule, { name, roles }: Caller): boolean {
-  if (roles.includes(OPERATOR_ROLE)) return true;
-  if (rule.kind !== "permission" || rule.effect === "deny") return false;
-  const isAbout = rule.subject === name || roles.some((role) => rule.subject === roleSubject(role));
-  return isAbout && rule.actions.includes("admin");
-}
-
-function lockedOut(name: string): string {
-  return `With this as the first rule, ${name} could not change the policy again: ` +
-    `run keva policy add "p, ${name}, *, admin" first.`;
+function lockedOut({ name }: Caller): ServiceError {
+  return refusal("policyLocksOut", `With this change, ${name} would lose the permission admin.`);
 }
 
 function ruleOf(text: string): Result<Rule, ServiceError> {

@@ -2,11 +2,12 @@
  * The policy that this node enforces: the rules in its files, and the rules in the records of the
  * cluster that it has applied.
  *
- * Invariant: a decision includes every rule that was applied before it. Casbin is loaded when there
- * is a rule for the first time; until then, requests fail with `policyLoading`.
+ * Invariant: a decision includes every rule that was applied before it. Casbin is loaded only where
+ * there may be a policy; until it is there, requests fail with `policyLoading`.
  */
 
 import {
+  isRuleAbout,
   loadRuleEvaluator,
   parseRule,
   Permissions,
@@ -14,22 +15,30 @@ import {
   type RuleEvaluator,
   ruleText,
   type RuleWithLocation,
+  UPGRADE_RULE,
 } from "../../access/mod.ts";
 import {
+  assert,
   ChangeNotifier,
   DecodeError,
   err,
-  FIRST_RULE_FORMAT_LEVEL,
   fromUtf8,
   type Hash,
   hex,
+  IDENTITY_FORMAT_LEVEL,
   type Log,
   ok,
   type RefreshFiles,
   type Result,
   utf8,
 } from "../../base/mod.ts";
-import { RecordTable, SettingRecord, type Write } from "../../kv/mod.ts";
+import {
+  type Check,
+  RecordTable,
+  type Revision,
+  SettingRecord,
+  type WithRevision,
+} from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import { refusal, type ServiceError } from "../errors.ts";
 
@@ -68,7 +77,7 @@ export const RULES = new RecordTable<RuleRecord>({
 
 /**
  * Exists once users or roles were managed by etcd's API (format level 4). If it is true, all callers
- * need credentials, and a policy without rules allows nothing. If it is false, the rules apply only
+ * need credentials. If it is false, the rules apply only
  * on nodes whose configuration requires credentials.
  */
 export const ENFORCEMENT = new SettingRecord<boolean>({
@@ -76,9 +85,6 @@ export const ENFORCEMENT = new SettingRecord<boolean>({
   read: (reader) => reader.u8() !== 0,
   write: (writer, isEnforced) => writer.u8(Number(isEnforced)),
 });
-
-/** An empty record that is rewritten when a rule is added to an empty policy, to detect that. */
-const FIRST_RULE = new SettingRecord<null>({ name: "policy", read: () => null, write: () => {} });
 
 export class PolicyInForce {
   /** Notifies its listeners when the policy or any record has changed. */
@@ -88,7 +94,8 @@ export class PolicyInForce {
   readonly #options: PolicyInForceOptions;
   readonly #loaded = Promise.withResolvers<void>();
   #fileRules: readonly RuleWithLocation[] = [];
-  #storedRules: readonly RuleRecord[] = [];
+  #storedRules: readonly WithRevision<RuleRecord>[] = [];
+  #isUpgraded = false;
   #isEnforced: boolean | undefined;
   #evaluator: RuleEvaluator | null = null;
   #isLoading = false;
@@ -115,7 +122,7 @@ export class PolicyInForce {
     // Checks for rules whenever entries are applied, so Casbin is loaded before a request needs it.
     options.replica.advances.listen(() => policy.#follow());
     policy.#follow();
-    if (policy.exists) await policy.#loaded.promise;
+    if (policy.exists || options.required) await policy.#loaded.promise;
     return ok(policy);
   }
 
@@ -125,8 +132,50 @@ export class PolicyInForce {
     const { files, required = false } = this.#options;
     if (files !== undefined) return true;
     return this.#isEnforced === undefined
-      ? this.#storedRules.length > 0
+      ? this.#storedRules.length > 0 || (required && this.#isUpgraded)
       : this.#isEnforced || required;
+  }
+
+  /** Whether clients need credentials, but may do everything until the format level is raised. */
+  get isOpenUntilUpgrade(): boolean {
+    return this.#options.required === true && !this.exists;
+  }
+
+  get hasUpgradeRule(): boolean {
+    this.#follow();
+    return this.#upgradedAt > 0;
+  }
+
+  get #upgradedAt(): Revision {
+    return this.#storedRules.find(({ rule }) => rule === UPGRADE_RULE)?.revision ?? 0;
+  }
+
+  /** The revision of the oldest rule about a name. It is 0 if that is in a file, or there is none. */
+  firstRuleAt(name: string): Revision {
+    this.#follow();
+    const stored = this.#storedRules.filter(({ rule }) => isRuleAbout(rule, name));
+    const isInFile = this.#fileRules.some(({ rule }) => isRuleAbout(rule, name));
+    return isInFile || stored.length === 0 ? 0 : Math.min(...stored.map((one) => one.revision));
+  }
+
+  /**
+   * The checks with which these records of rules may be deleted. Null if that would empty the
+   * policy at a format level where an empty one allows everything.
+   */
+  guardRemoval(names: readonly string[]): Check[] | null {
+    this.#follow();
+    const { files, replica: { state } } = this.#options;
+    const staysInForce = this.#isUpgraded || files !== undefined || this.#isEnforced !== undefined;
+    if (staysInForce || names.length === 0) return [];
+    const removed = new Set(names);
+    const other = this.#storedRules.find(({ name }) => !removed.has(name));
+    return other === undefined ? null : [RULES.unchanged(state, other.name)];
+  }
+
+  /** The permissions that other rules would give. There must be a policy. */
+  permissionsWith(rules: readonly Rule[]): Permissions {
+    assert(this.#evaluator !== null, "a policy is in force");
+    return new Permissions(this.#evaluator, rules, { upgradedAt: this.#upgradedAt });
   }
 
   get version(): number {
@@ -192,19 +241,23 @@ export class PolicyInForce {
 
   /** Updates the stored rules if any record of the cluster has changed. */
   #follow(): void {
-    const { replica } = this.#options;
+    const { replica, required, files } = this.#options;
     const { recordsVersion } = replica.state;
     if (recordsVersion === this.#recordsVersion) return;
     this.#recordsVersion = recordsVersion;
-    const stored = RULES.all(replica.state);
+    // The upgrade's rule stands for an empty policy, which other nodes never had or enforced.
+    const wasOpen = required && files === undefined;
+    const stored = RULES.all(replica.state).filter(({ rule }) => wasOpen || rule !== UPGRADE_RULE);
+    const isUpgraded = replica.state.level >= IDENTITY_FORMAT_LEVEL;
     const before = new Set(this.#storedRules);
     const isEnforced = ENFORCEMENT.get(replica.state);
     const isSame = stored.length === before.size && stored.every((rule) => before.has(rule)) &&
-      isEnforced === this.#isEnforced;
+      isEnforced === this.#isEnforced && isUpgraded === this.#isUpgraded;
+    this.#isUpgraded = isUpgraded;
     this.#storedRules = stored;
     this.#isEnforced = isEnforced;
-    // Casbin is loaded in advance, so that no request fails when authentication is switched on.
-    if (isEnforced !== undefined) void this.#load();
+    // Casbin is loaded in advance, so that no request fails when the policy comes into force.
+    if (isEnforced !== undefined || required) void this.#load();
     if (isSame && this.#version > 0) this.notifyListeners();
     else this.#rebuild();
   }
@@ -213,7 +266,7 @@ export class PolicyInForce {
     this.#permissions = null;
     if (this.exists && this.#evaluator === null) void this.#load();
     else if (this.exists && this.#evaluator !== null) {
-      this.#permissions = new Permissions(this.#evaluator, this.rules.map(({ rule }) => rule));
+      this.#permissions = this.permissionsWith(this.rules.map(({ rule }) => rule));
     }
     this.notifyListeners();
   }
@@ -235,18 +288,6 @@ export class PolicyInForce {
 /** The record that stores a rule. It is named by the rule's hash, as record names are short. */
 export function ruleRecord(hash: Hash, rule: Rule): RuleRecord {
   return { name: hex(hash.sha256(utf8(ruleText(rule)))), rule };
-}
-
-/**
- * The checks and mutations that make a command fail if the cluster gets its first rule, or loses
- * its last one, before the command is applied. No check can say that there is no rule, so every
- * first rule rewrites the record `FIRST_RULE`.
- */
-export function policyExistenceGuard({ state }: Replica): Write {
-  const [name] = RULES.names(state);
-  if (name !== undefined) return { checks: [RULES.unchanged(state, name)], mutations: [] };
-  if (state.level < FIRST_RULE_FORMAT_LEVEL) return { checks: [], mutations: [] };
-  return FIRST_RULE.update(state, null);
 }
 
 function textsOf(rules: readonly RuleWithLocation[]): string[] {

@@ -18,11 +18,10 @@ import {
   SHARING_FORMAT_LEVEL,
   utf8,
 } from "../../base/mod.ts";
-import { isTokenOrRoleName } from "../../access/mod.ts";
+import { isTokenOrRoleName, parseCallerName } from "../../access/mod.ts";
 import {
   type Check,
   type KvState,
-  type Mutation,
   PREFIX_QUOTAS,
   prefixQuotaName,
   type Revision,
@@ -45,14 +44,13 @@ import {
 } from "./login_records.ts";
 import { waitUntilApplied } from "../record_change.ts";
 import { updateAccess } from "./audit.ts";
-import { planFormerOwner } from "./former_owners.ts";
-import { ENFORCEMENT } from "./policy_in_force.ts";
-import { ROOT } from "./role_rules.ts";
+import { planNewCredential } from "./new_credential.ts";
+import { revoke } from "./revocation.ts";
+import { checkPolicyEnforced } from "./upgrade_rule.ts";
 import {
+  checkLimitsHold,
   EMPTY_POLICY_RULES_WRITE,
   planAddTokenRules,
-  planRemoveTokenRules,
-  planRemoveUserRules,
   roleOfToken,
   rulesOfName,
   type TokenRulesOptions,
@@ -87,11 +85,6 @@ export type TokenRequest = {
 
 export type NewToken = TokenView & TokenChange & { readonly token: Secret };
 
-const ROOT_NEEDED = refusal(
-  "parameterInvalid",
-  'The user root is needed until "etcdctl auth disable".',
-);
-
 export class Tokens {
   readonly #options: TokensOptions;
 
@@ -117,16 +110,25 @@ export class Tokens {
     const { gate, replica, clock, random } = this.#options;
     const action = { action: "token create", ...options };
     return gate.change(caller, action, async ({ asOf, deadlineAt }) => {
-      const { state } = replica;
       const invalid = checkNameAndRoles(name, request.roles) ??
         whatIsWrongWithAccess({ name, roles: request.roles, prefixes, readOnly, quotaBytes });
       if (invalid !== null) return err(refusal("tokenInvalid", invalid));
+      const isLimited = request.roles.length + prefixes.length > 0;
+      const open = isLimited ? await checkPolicyEnforced(this.#options, deadlineAt) : null;
+      if (open !== null) return err(open);
+      const { state } = replica;
       // A delayed request must not bring back a token that was revoked after it was sent.
       if (state.recordDeletedAt > asOf) return err(OUTDATED_REQUEST_ERROR);
       const login = LOGINS.get(state, name);
       if (login !== undefined && checkInvitationUsable(login, replica) === null) {
         return err(refusal("tokenExists", `There is an open invitation for ${name}.`));
       }
+      if (TOKENS.get(state, name) !== undefined) return err(nameTakenError(replica, name));
+      const fresh = planNewCredential(this.#options, { name });
+      if (!fresh.ok) return err(refusal("tokenExists", fresh.error));
+      const wanted = { name, roles: request.roles, isReadOnly: readOnly };
+      const wider = prefixes.length > 0 ? checkLimitsHold(this.#options, wanted) : null;
+      if (wider !== null) return err(refusal("tokenInvalid", wider));
       const end = tokenEnd(replica, request.lifetimeMs);
       if (!end.ok) return end;
       const keys = [...new Set(prefixes)].map((text) => utf8(text === "*" ? "" : text));
@@ -163,6 +165,7 @@ export class Tokens {
       ];
       const mutations = [
         TOKENS.set({ name, check }),
+        ...fresh.value,
         ...added.value.mutations,
         ...quotas.value.mutations,
       ];
@@ -184,57 +187,25 @@ export class Tokens {
     });
   }
 
-  /** Revokes a token, or the invitation for one. */
+  /** Ends a name with all its credentials and rules, or only the token or invitation with an id. */
   revoke(
     caller: Caller,
     nameOrId: string,
     options: AdminOptions = {},
   ): Answer<TokenChange> {
-    const { gate, replica, required } = this.#options;
-    const action = { action: "token revoke", ...options };
-    return gate.change(caller, action, async ({ asOf, deadlineAt }) => {
+    const { gate, replica } = this.#options;
+    return gate.change(caller, { action: "token revoke", ...options }, (bounds) => {
       const all = [...TOKENS.all(replica.state), ...LOGINS.all(replica.state)];
-      const found = all.find(({ name }) => name === nameOrId) ??
-        all.find(({ check }) => check.id === nameOrId);
+      const byId = all.some(({ name }) => name === nameOrId)
+        ? undefined
+        : all.find(({ check }) => check.id === nameOrId);
+      const spelled = parseCallerName(nameOrId);
+      const name = byId?.name ?? (spelled.ok ? spelled.value : undefined);
       const missing = refusal("tokenMissing", "No token has this name or id.");
-      if (found === undefined) return err(missing);
-      const { name, check: { id } } = found;
-      if (found.revision > asOf) {
-        return err(
-          refusal("tokenMissing", `The token ${name} is newer than this request, and stays.`),
-        );
-      }
-      const isInvitation = "expiresMs" in found;
-      const table = isInvitation ? LOGINS : TOKENS;
-      // Without the setting that requires credentials, there is no operator token to replace root.
-      if (name === ROOT && !required && ENFORCEMENT.get(replica.state)) return err(ROOT_NEEDED);
-      const { checks, mutations, rules } = found.check.isUser
-        ? planRemoveUserRules(replica, name)
-        : planRemoveTokenRules(replica, roleOfToken(name, id));
-      const revoke = (more: readonly Mutation[]) =>
-        updateAccess(this.#options, {
-          checks: [table.isAt(name, found.revision), ...checks],
-          mutations: [table.delete(name), ...mutations, ...more],
-          // A conflict is worth a retry if an invitation may have become a token, or if the rule that
-          // `checks` relies on may be gone. Otherwise the token was revoked meanwhile.
-          conflict: () => isInvitation || checks.length > 0 ? OUTDATED_REQUEST_ERROR : missing,
-        }, { by: caller.name, deadlineAt });
-      let changed = await revoke(isInvitation ? [] : this.#planFormerOwner(name, found.check));
-      // A lack of room must not keep a token valid.
-      if (!changed.ok && changed.error.code === "recordsFull") changed = await revoke([]);
-      if (!changed.ok) return changed;
-      const { value: revision } = changed;
-      const leases = replica.state.leases.pool.heldBy(name);
-      return ok({ ...await this.#change(name, revision, rules), ...leases > 0 && { leases } });
+      if (name === undefined) return Promise.resolve(err(missing));
+      const request = { ...bounds, name, id: byId?.check.id, by: caller.name, missing };
+      return revoke(this.#options, request);
     });
-  }
-
-  #planFormerOwner(name: string, { roles }: TokenVerifier): Mutation[] {
-    const { replica, policy } = this.#options;
-    const permissions = policy?.permissions();
-    if (!permissions?.ok || permissions.value === null) return [];
-    const writable = permissions.value.of({ name, roles }).ranges("write");
-    return planFormerOwner(replica.state, { name, writable });
   }
 
   async #change(name: string, revision: Revision, rules: readonly string[]): Promise<TokenChange> {

@@ -8,6 +8,7 @@
 
 import {
   callerNameFromCommonName,
+  isRuleAbout,
   isTokenOrRoleName,
   roleSubject,
   type Rule,
@@ -36,7 +37,9 @@ import {
   ruleKeysOf,
   rulesOf,
 } from "./role_rules.ts";
-import { planFirstRules } from "./token_rules.ts";
+import { keepNames } from "./names.ts";
+import { planNewCredential } from "./new_credential.ts";
+import { checkPolicyEnforced } from "./upgrade_rule.ts";
 import { TOKENS, type TokenVerifier } from "./token_text.ts";
 import type { Tokens, TokensOptions } from "./tokens.ts";
 
@@ -159,9 +162,15 @@ export class Users {
       const login = LOGINS.get(this.#state, name);
       const isInvited = login !== undefined && checkInvitationUsable(login, replica) === null;
       if (isInvited || TOKENS.get(this.#state, name)) return err(USER_ERRORS.userExists);
+      const fresh = planNewCredential(this.#options, { name });
+      if (!fresh.ok) return cannot(fresh.error);
       return ok({
         checks: [TOKENS.isAt(name, 0), LOGINS.unchanged(this.#state, name)],
-        mutations: [TOKENS.set({ name, check }), ...login ? [LOGINS.delete(name)] : []],
+        mutations: [
+          TOKENS.set({ name, check }),
+          ...fresh.value,
+          ...login ? [LOGINS.delete(name)] : [],
+        ],
       });
     });
   }
@@ -179,28 +188,22 @@ export class Users {
         const checks = [TOKENS.isAt(name, user.revision)];
         if (user.check.id === sameAsId) return ok({ checks });
         const check = { ...next, createdAtMs: user.check.createdAtMs };
-        return ok({ checks, mutations: [TOKENS.set({ name, check })] });
+        const kept = keepNames(this.#options.replica, [name]);
+        return ok({ checks, mutations: [TOKENS.set({ name, check }), ...kept] });
       },
     );
   }
 
-  /** Deletes a user, or revokes a token. */
+  /** Ends the name of a user or token, with its certificates and rules. */
   async delete(caller: Caller, name: string): Answer<void> {
-    const isOwn = (rule: Rule) => rule.kind === "role" && rule.name === name;
     const found = await this.#read(caller, false, () => {
       if (name === ROOT && this.#isEnforced) return err(USER_ERRORS.rootNeeded);
       const token = TOKENS.get(this.#state, name);
       if (token === undefined) return err(USER_ERRORS.userMissing);
-      const left = this.#rules.filter((rule) => !isOwn(rule));
-      return this.#locksOut(left, name) ? err(LAST_ADMINISTRATOR) : ok(token.check);
+      const left = this.#rules.filter((rule) => !isRuleAbout(rule, name));
+      return this.#locksOut(left, name) ? err(LAST_ADMINISTRATOR) : ok();
     });
     if (!found.ok) return found;
-    // Revoking takes the roles of a user away, but leaves those of a token to its name.
-    if (!found.value.isUser && this.#rules.some(isOwn)) {
-      const plan = () => ok({ removed: this.#rules.filter(isOwn) });
-      const taken = await this.#change(caller, { action: "user delete", subject: name }, plan);
-      if (!taken.ok) return taken;
-    }
     const revoked = await this.#options.tokens.revoke(caller, name);
     return revoked.ok ? ok() : revoked;
   }
@@ -386,8 +389,10 @@ export class Users {
   }
 
   #change(caller: Caller, action: AdminAction, plan: () => Planned): Answer<void> {
-    const { gate, replica, policy, hash, required } = this.#options;
+    const { gate, replica, hash } = this.#options;
     return gate.change(caller, action, async ({ asOf, deadlineAt }) => {
+      const open = await checkPolicyEnforced(this.#options, deadlineAt);
+      if (open !== null) return err(open);
       const { state } = replica;
       if (state.level < SHARING_FORMAT_LEVEL) return err(UPGRADE_INCOMPLETE);
       if (Math.max(ENFORCEMENT.revision(state), state.recordDeletedAt) > asOf) {
@@ -395,12 +400,8 @@ export class Users {
       }
       const planned = plan();
       if (!planned.ok) return planned;
-      const first = required && !policy.exists ? planFirstRules(this.#options) : ok([]);
-      if (!first.ok) return first;
       const { checks = [], mutations = [], isEnforced = this.#isEnforced } = planned.value;
-      const added = [...first.value, ...planned.value.added ?? []].map((one) =>
-        ruleRecord(hash, one)
-      );
+      const added = (planned.value.added ?? []).map((one) => ruleRecord(hash, one));
       const removed = (planned.value.removed ?? []).map((one) => ruleRecord(hash, one).name)
         .filter((name) => !added.some((one) => one.name === name));
       const refused = this.#checkRules(added.length, removed);

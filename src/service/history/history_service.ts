@@ -66,6 +66,8 @@ export type PastChange = Attribution & {
   readonly revision: Revision;
   readonly timeMs: number;
   readonly job?: string;
+  /** The value is left out, because it was gone before the caller's name existed. */
+  readonly withheld?: true;
   /** Null for a deletion. */
   readonly item: Version | null;
 };
@@ -158,7 +160,9 @@ export class HistoryService {
     };
     const search = { keys, from, since: since.value, visit, pause: turns.pause };
     const next = await searchChanges(state, search);
-    const items = values ? found.flatMap(({ item }) => item ?? []) : [];
+    const withheld = await this.#goneBeforeName(caller, values ? found : []);
+    if (withheld === null) return err(UNREADABLE_HISTORY);
+    const items = values ? found.flatMap((one) => withheld.has(one) ? [] : one.item ?? []) : [];
     const read = await turns.awaitDisk(Promise.resolve(state.values.get(items)), bytes);
     if (next === "unreadable" || !read.ok || state.isClosed) return err(UNREADABLE_HISTORY);
     // The history may have become shorter meanwhile.
@@ -169,11 +173,22 @@ export class HistoryService {
     if (denied !== null) return err(denied);
     if (!reached.ok) return reached;
     let at = 0;
-    const changes = found.map(({ key, revision, timeMs, author, cause, item }) => {
-      const version = item && versionOf(item, values ? read.value[at++] : undefined);
+    const changes = found.map((change) => {
+      const { key, revision, timeMs, author, cause, item } = change;
+      const isWithheld = withheld.has(change);
+      const version = item && versionOf(item, values && !isWithheld ? read.value[at++] : undefined);
       const { name, job } = splitAuthor(author);
       const mark = job === NO_JOB ? {} : { job: jobText(job) };
-      return { key, revision, timeMs, author: name, ...mark, cause, item: version };
+      return {
+        key,
+        revision,
+        timeMs,
+        author: name,
+        ...mark,
+        cause,
+        item: version,
+        ...isWithheld && { withheld: true } as const,
+      };
     });
     return ok({ since: reached.value, changes, next, isPartial });
   }
@@ -271,6 +286,24 @@ export class HistoryService {
     });
   }
 
+  /** The changes whose values the caller may not read. Null if the history cannot be read. */
+  async #goneBeforeName(
+    caller: Caller,
+    changes: readonly StoredChange[],
+  ): Promise<Set<StoredChange> | null> {
+    const { access, commands, replica: { state } } = this.#options;
+    const reader = new RangeReader(state, state.applied, commands.turnsOf(caller));
+    reader.readsSince = access.readsSince(caller);
+    const gone = new Set<StoredChange>();
+    for (const change of changes) {
+      const isOlder = change.item !== null && change.revision <= reader.readsSince;
+      const wasGone = isOlder && await reader.wasGone(change);
+      if (wasGone === null) return null;
+      if (wasGone) gone.add(change);
+    }
+    return gone;
+  }
+
   #resolve(caller: Caller, keys: KeyOrRange, moment: Moment): Answer<Revision> {
     return keys instanceof Uint8Array
       ? this.moments.resolveForKey(moment, { caller, key: keys })
@@ -341,6 +374,7 @@ export class HistoryService {
     const range = after ? rangeBeyond(all, { start: after, end: successor(after) }, false) : all;
     const [{ state, clusterTimeMs: nowMs }, turns] = [replica, commands.turnsOf(caller, options)];
     const earlier = new RangeReader(state, Math.min(first.value, last.value), turns);
+    earlier.readsSince = this.#options.access.readsSince(caller);
     const later = earlier.at(last.value);
     earlier.hold();
     const present = later.at(state.applied);

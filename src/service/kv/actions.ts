@@ -288,6 +288,7 @@ export class ActionService {
     const ranges = keys instanceof Uint8Array ? NO_RANGES : this.#visible(caller, keys);
     if (!ranges.ok) return ranges;
     const reader = revision === 0 ? present : present.at(revision);
+    if (revision > 0) reader.readsSince = this.#options.access.readsSince(caller);
     const result = await executeRangeQuery(query, { reader, ranges: ranges.value, budget });
     return !result.ok && revision === 0 && result.error === REFUSALS.compacted
       ? err(OVERTAKEN)

@@ -54,12 +54,22 @@ const PAGE_ITEMS_MIN = 16;
 /** Reading this many bytes of values costs as much as examining one item. */
 const BYTES_PER_WORK = 4096;
 const TOO_SLOW = refusal("timeout", "The history could not be read in time; allow more time.");
+const GONE_BEFORE_NAME: ServiceError = {
+  ...refusal(
+    "forbidden",
+    "A value of that moment was gone before the caller's name existed, so only an administrator " +
+      "may read it.",
+  ),
+  permission: "admin",
+};
 
 export class RangeReader {
   readonly revision: Revision;
   /** Why a method has returned null. */
   failure: ServiceError = REFUSALS.compacted;
   hasFailed = false;
+  /** Values that were gone at this revision are refused; see `Access.readsSince`. */
+  readsSince: Revision = 0;
   readonly #state: KvState;
   readonly #view: RevisionView;
   readonly #turns: Turns;
@@ -82,6 +92,7 @@ export class RangeReader {
   at(revision: Revision): RangeReader {
     const earlier = new RangeReader(this.#state, revision, this.#turns);
     earlier.#work = this.#work;
+    earlier.readsSince = this.readsSince;
     return earlier;
   }
 
@@ -133,8 +144,28 @@ export class RangeReader {
     return effect === null ? this.#fail() : effect;
   }
 
+  /** Whether the item of any revision was gone at `readsSince`. Null if that cannot be read. */
+  async wasGone({ key, revision }: Pick<StoredItem, "key" | "revision">): Promise<boolean | null> {
+    const since = Math.min(this.readsSince, this.#state.applied);
+    if (revision > since || this.#state.find(key)?.revision === revision) return false;
+    const then = await this.at(since).find(key);
+    return then === null ? this.#fail() : then?.revision !== revision;
+  }
+
   /** Reads the values of items of this revision. The caller limits their size. */
   load(items: readonly StoredItem[]): MaybePromise<KeyValue[] | null> {
+    return this.revision < this.readsSince ? this.#loadUnlessGone(items) : this.#load(items);
+  }
+
+  async #loadUnlessGone(items: readonly StoredItem[]): Promise<KeyValue[] | null> {
+    for (const item of items) {
+      const wasGone = await this.wasGone(item);
+      if (wasGone !== false) return wasGone ? this.#fail(GONE_BEFORE_NAME) : null;
+    }
+    return await this.#load(items);
+  }
+
+  #load(items: readonly StoredItem[]): MaybePromise<KeyValue[] | null> {
     const bytes = valueBytesOf(items);
     this.#work.items += bytes / BYTES_PER_WORK;
     const read = this.#state.load(items);

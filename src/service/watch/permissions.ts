@@ -5,7 +5,7 @@
 
 import { sameBounds } from "../../access/mod.ts";
 import { bytesEqual, ok, type Result } from "../../base/mod.ts";
-import type { Change, KeyRange } from "../../kv/mod.ts";
+import type { Change, KeyRange, KvState, Revision } from "../../kv/mod.ts";
 import type { Access, Caller, VisibleKeys } from "../access.ts";
 import type { ServiceError } from "../errors.ts";
 import { intersection } from "../key_ranges.ts";
@@ -24,6 +24,7 @@ export class WatchPermissions {
   /** The version of the access rules from which `#grants` was computed. */
   #version: number;
   #grants: Grants;
+  #readsSince: Revision | undefined;
 
   /** Fails if the credentials have ended, or if the policy is still loading. */
   static of(access: Access, caller: Caller): Result<WatchPermissions, ServiceError> {
@@ -53,6 +54,7 @@ export class WatchPermissions {
     const [before, after] = [this.#grants, grants.value];
     this.#version = this.#access.version;
     this.#grants = after;
+    this.#readsSince = undefined;
     if (sameKeys(before.watch, after.watch) && sameKeys(before.read, after.read)) return UNCHANGED;
     return ok((range) => !sameRanges(partsOf(range, before), partsOf(range, after)));
   }
@@ -68,6 +70,26 @@ export class WatchPermissions {
    */
   filter(changes: readonly Change[]): readonly Change[] {
     return this.#includesAll ? changes : changes.filter(({ key }) => this.includes(key));
+  }
+
+  /**
+   * The revision since which the caller may read, if `changes` may have a value that was gone by
+   * then, or else null. A watch that meets none goes on, so credentials can be replaced under it.
+   */
+  goneAt(
+    changes: readonly Change[],
+    state: KvState,
+    { wantsPrevious = false } = {},
+  ): Revision | null {
+    const first = changes[0];
+    if (first === undefined) return null;
+    const readsSince = this.#readsSince ??= this.#access.readsSince(this.#caller);
+    const hasGone = first.revision <= readsSince &&
+      changes.some(({ key, revision, item, previous }) =>
+        revision <= readsSince &&
+        ((wantsPrevious && previous) || (item !== null && state.find(key)?.revision !== revision))
+      );
+    return hasGone ? Math.min(readsSince, state.applied) : null;
   }
 
   /** Refuses a range in which the caller may see no key. */

@@ -412,17 +412,19 @@ export class WatchStream<W extends RangeWatchRequest> {
       }
       // A watch that needs a long turn stays first, or the others could take every such turn.
       if (!(isShort && batch?.isFull)) this.#due.delete(watch);
-      if (batch === null || batch.isTooLong) {
-        const resumesAt = Math.max(watch.resumesAt, (batch?.upTo ?? cursor.revision + 1) + 1);
+      const changes = withoutOmitted(batch?.changes ?? [], request);
+      const wanted = this.#permissions.filter(changes);
+      const goneAt = this.#permissions.goneAt(wanted, state, request);
+      if (batch === null || batch.isTooLong || goneAt !== null) {
+        const lostUpTo = goneAt ?? batch?.upTo ?? cursor.revision + 1;
+        const resumesAt = Math.max(watch.resumesAt, lostUpTo + 1);
         const revision = Math.max(state.compacted, state.history.floor + 1, resumesAt);
         events.push({ kind: "compacted", watch: request, revision });
         this.remove(request);
         countMax -= WATCH_WORK;
         continue;
       }
-      const changes = withoutOmitted(batch.changes, request);
       watch.quietAfter = changes.at(-1)?.revision ?? watch.quietAfter;
-      const wanted = this.#permissions.filter(changes);
       if (wanted.length > 0) {
         events.push({ kind: "changes", watch: request, revision: batch.upTo, changes: wanted });
         watch.lastSent = (wanted.at(-1) as Change).revision;

@@ -3,7 +3,8 @@
  * asks for more, so a client that does not read costs nothing.
  *
  * If the history no longer has the changes after the cursor of the watch, the caller gets a `reset`
- * and has to read the items again. The same happens when it may see other keys than before.
+ * and has to read the items again. The same happens when it may see other keys than before, and
+ * instead of a value that was gone before its name existed.
  *
  * Invariant: `next` gives every change under the prefix once and in order, or a `reset`.
  */
@@ -245,6 +246,9 @@ export class Watch {
     const { prefix, isExact, marksRevisions } = this.#options.request;
     const visible = this.#permissions.filter(batch.changes);
     const changes = isExact ? visible.filter(({ key }) => key.length === prefix.length) : visible;
+    if (this.#permissions.goneAt(changes, this.#options.replica.state) !== null) {
+      return [this.#reset()];
+    }
     return marksRevisions ? this.#withMarks(changes) : changes.map(eventOf);
   }
 

@@ -1,5 +1,6 @@
 /** Adds a cluster's first policy and makes the invitations of `keva init`, idempotently. */
 
+import { ruleText, UPGRADE_RULE } from "../../access/mod.ts";
 import { hostAndPort, isWildcard, locationText, sleep } from "../../base/mod.ts";
 import {
   type KevaClient,
@@ -41,12 +42,17 @@ export function allowsLogin({ access, tls }: Config): boolean {
 
 /**
  * Adds the policy rules for the role admin, unless a restored backup brought both tokens and rules.
- * Tokens alone are not enough, because without any rule they could do everything.
+ * Tokens alone are not enough: they may be from a cluster that needed no credentials, so they do
+ * not keep the access that an upgrade gives them.
  */
 export async function addInitialAdminPolicy(node: NodeClient): Promise<void> {
   const { client } = node;
   // Enables the newest data format, in case a crash kept the new cluster from doing so itself.
   await client.finishUpgrade(callOptions(node));
+  const [only, second] = (await client.policy(callOptions(node))).rules;
+  if (only?.rule === ruleText(UPGRADE_RULE) && second === undefined) {
+    await client.removePolicy(only.rule, callOptions(node));
+  }
   const { missing, others } = await rulesOf(node);
   if (others > 0 && (await tokensOf(node)).length > 0) return;
   for (const rule of missing) await client.addPolicy(rule, callOptions(node));
@@ -57,10 +63,13 @@ async function tokensOf(node: NodeClient) {
   return (await node.client.tokens(callOptions(node))).filter(({ isUser }) => !isUser);
 }
 
-async function rulesOf(node: NodeClient): Promise<{ missing: string[]; others: number }> {
+async function rulesOf(
+  node: NodeClient,
+): Promise<{ rules: string[]; missing: string[]; others: number }> {
   const rules = (await node.client.policy(callOptions(node))).rules
     .flatMap(({ rule }) => FORMER_RULES.get(rule) ?? rule);
   return {
+    rules,
     missing: ADMIN_RULES.filter((rule) => !rules.includes(rule)),
     others: rules.filter((rule) => !ADMIN_RULES.includes(rule)).length,
   };
@@ -171,12 +180,13 @@ async function loginInvitation(
   if (isOpen && login?.location === location) return login;
   // An invitation that is gone before its expiry was used or withdrawn, so no new one is made.
   if (open.length === 0 && clock.wallTime() < (login?.expiresMs ?? 0)) return undefined;
-  const { missing, others } = await rulesOf(node);
-  const hasAdmin = tokens.some(({ roles }) => others > 0 || roles.includes(ADMIN_NAME));
-  if (hasAdmin || missing.length > 0) return undefined;
+  const { missing, rules } = await rulesOf(node);
+  if (missing.length > 0 || await hasAdmin(node, tokens)) return undefined;
   const { certificates: authority } = await client.authority(callOptions(node));
   let name = ADMIN_NAME;
-  for (let number = 2; tokens.some((one) => one.name === name); number++) {
+  const isTaken = (name: string) =>
+    tokens.some((one) => one.name === name) || rules.some((rule) => rule.split(", ")[1] === name);
+  for (let number = 2; isTaken(name); number++) {
     name = `${ADMIN_NAME}-${number}`;
   }
   const invited = await client.inviteUser(name, { roles: [ADMIN_NAME], ...callOptions(node) });
@@ -184,6 +194,14 @@ async function loginInvitation(
   const clusterName = config.cluster.name;
   const text = node.loginText({ ...invited, clusterName, endpoints, authority });
   return { text, expiresMs: invited.expiresMs, location };
+}
+
+async function hasAdmin(node: NodeClient, tokens: readonly TokenView[]): Promise<boolean> {
+  for (const { name } of tokens) {
+    const { allowed } = await node.client.testPolicy({ name, action: "admin" }, callOptions(node));
+    if (allowed) return true;
+  }
+  return false;
 }
 
 function callOptions({ signal }: NodeClient): { timeoutMs: number; signal: AbortSignal } {

@@ -1,6 +1,7 @@
 /** What happens to the connections and requests of a caller whose token ends, or that goes away. */
 
 import assert from "node:assert/strict";
+import { parsePolicy } from "../../../src/access/mod.ts";
 import { err } from "../../../src/base/mod.ts";
 import { Code } from "../../../src/api/http2/frames.ts";
 import { withLimits } from "../../support/with_limits.ts";
@@ -128,7 +129,11 @@ http2Test(
 
 etcdTest(
   "a revoked token loses its silent streams, and others keep theirs",
-  OPTIONS,
+  {
+    ...OPTIONS,
+    policy: () =>
+      parsePolicy("policy.csv", "p, ann, *, consume\np, ann, *, write\np, bob, *, consume"),
+  },
   async (etcd, harness) => {
     const ann = etcd.with({ token: await harness.token("ann") });
     const bob = etcd.with({ token: await harness.token("bob") });

@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { Validator } from "@seriousme/openapi-schema-validator";
 import { Ajv2020 } from "ajv/dist/2020.js";
+import { LEVELS } from "../../../src/base/mod.ts";
 import { routes } from "../../../src/api/mod.ts";
 import { describeError, errorCodes } from "../../../src/api/http/errors.ts";
 import { Harness, request } from "../support.ts";
@@ -152,7 +153,7 @@ Deno.test("the document has every status of the table of errors", async () => {
 Deno.test("a client that uses the document gets the responses that it describes", async () => {
   const harness = await Harness.start({ authenticated: true, authority: true });
   const { replica } = harness;
-  replica.memberLevels = new Map([["n1", 4]]); // some routes need the finished upgrade
+  replica.memberLevels = new Map([["n1", LEVELS.max]]); // some routes need the finished upgrade
   const status = replica.status();
   replica.members = [
     { id: "n1", peerAddress: "h:1", clientAddress: "h:2", reachable: true, status },

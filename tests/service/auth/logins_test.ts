@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { hex, limits, utf8 } from "../../../src/base/mod.ts";
 import { correctTimeCommand } from "../../../src/kv/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
-import { CERTIFICATES } from "../../../src/service/auth/authority_records.ts";
 import {
   Authentication,
   type Caller,
@@ -24,7 +23,7 @@ const ROOT: Caller = { name: "root", roles: [] };
 const LATER = 5_000;
 const [MINE, THEIRS] = ["a".repeat(32), "b".repeat(32)];
 
-async function setUp({ level = 3, required = true, acceptsCertificates = false } = {}) {
+async function setUp({ level = 3, required = true } = {}) {
   const replica = new FakeReplica();
   if (level > 1) await replica.raiseLevel(level, LATER);
   const [hash, log] = [nativeHash(), new MemoryLog()];
@@ -33,7 +32,7 @@ async function setUp({ level = 3, required = true, acceptsCertificates = false }
   const parts = { replica, clock: new VirtualClock(), hash, random, log, policy, required };
   const access = new GuardedAccess(new Authentication(parts), policy);
   const { clock } = parts;
-  const { auth, quotas } = new Service({ replica, clock, auth: { ...parts, acceptsCertificates } });
+  const { auth, quotas } = new Service({ replica, clock, auth: parts });
   const { tokens, logins, policies } = auth;
   const callerOf = ({ token }: { token: { reveal(): string } }) =>
     valueOf(access.identify({ authorization: `Bearer ${token.reveal()}` }));
@@ -219,10 +218,8 @@ Deno.test("the lifetime of an invitation has limits", async () => {
   assert.equal(valueOf(await invite(limits.loginMsMax)).expiresMs, limits.loginMsMax);
 });
 
-Deno.test("a token for a prefix is one command, and the first rules lock nobody out", async () => {
-  const { create, invite, logins, allowed, replica } = await setUp();
-  const admin = await create("admin");
-  const login = await invite("ann");
+Deno.test("a token for a prefix is one command", async () => {
+  const { create, allowed, replica } = await setUp();
   const before = replica.commands.length;
   const ci = await create("ci", { prefixes: ["app/", "a, b*c/ü"] });
   assert.equal(replica.commands.length, before + 1);
@@ -231,25 +228,9 @@ Deno.test("a token for a prefix is one command, and the first rules lock nobody 
   assert.equal(await allowed(ci, "a, b*c/üx"), "read,watch,write");
   assert.equal(await allowed(ci, "apple"), "");
   assert.equal(await allowed(reader, "apple"), "read,watch");
-  for (const token of [admin, valueOf(await logins.redeem(login))]) {
-    assert.equal(await allowed(token, "apple"), "read,watch,write,admin");
-  }
 });
 
-Deno.test("revoking a token removes the rules of its prefixes, and names those that stay", async () => {
-  const { create, tokens, policies, allowed } = await setUp();
-  await create("admin");
-  const { rules = [] } = await create("ci", { prefixes: ["app/"] });
-  valueOf(await policies.add(ROOT, "p, ci, logs/, write"));
-  const revoked = valueOf(await tokens.revoke(ROOT, "ci"));
-  assert.deepEqual(revoked.rules?.toSorted(), rules.filter((rule) => rule.includes("app/")));
-  assert.deepEqual(revoked.rulesOfName, ["p, ci, logs/, write"]);
-  const later = await create("ci");
-  assert.deepEqual(later.rulesOfName, ["p, ci, logs/, write"]);
-  assert.equal(await allowed(later, "app/x"), "");
-});
-
-Deno.test("revoking tokens never removes the last rules, which would allow everything", async () => {
+Deno.test("below level 5, revoking tokens never removes the last rules, which would allow everything", async () => {
   const { create, tokens, allowed, replica } = await setUp();
   for (const name of ["a", "b"]) await create(name, { prefixes: [`${name}/`] });
   const other = await create("other");
@@ -270,7 +251,6 @@ Deno.test("a token for a prefix is refused as a whole if its rules are", async (
     [{}, [",".repeat(2_000)], /too long/],
     [{}, [..."123456789"], /at most 8 prefixes/],
     [{ required: false }, ["app/"], /access\.clients/],
-    [{ acceptsCertificates: true }, ["app/"], /shut out clients with certificates/],
   ];
   for (const [options, prefixes, reason] of cases) {
     const { tokens, replica } = await setUp(options);
@@ -278,41 +258,6 @@ Deno.test("a token for a prefix is refused as a whole if its rules are", async (
     assert.match(errorOf(refused).detail, reason);
     assert.deepEqual([...replica.state.records("token"), ...replica.state.records("policy")], []);
   }
-});
-
-Deno.test("the first rules keep the access of certificates that the cluster has issued", async () => {
-  const { create, replica } = await setUp();
-  const hashes = { keyHash: "00", fingerprint: "00" };
-  const issued = { id: "01", authority: "02", expiresMs: 1, certificate: "", ...hashes };
-  replica.change(CERTIFICATES.set({ ...issued, name: "Doe, Zoë" }));
-  const { rules } = await create("ci", { prefixes: ["app/"] });
-  assert.ok(rules?.includes("g, Doe%2C Zoë, role:full-access"));
-});
-
-Deno.test("of two commands that each add the first rules, the later one is outdated", async () => {
-  for (const order of [[0, 1], [1, 0]] as const) {
-    const { create, tokens, policies, replica } = await setUp();
-    await create("guest");
-    const commands = [
-      () => policies.add(ROOT, "p, root, *, admin", stamp(replica)),
-      () => tokens.create(ROOT, { name: "ci", roles: [], prefixes: ["app/"] }, stamp(replica)),
-    ] as const;
-    replica.gate = Promise.resolve(); // Both are planned before either is applied.
-    const [first, second] = await Promise.all([commands[order[0]](), commands[order[1]]()]);
-    assert.deepEqual([first.ok, errorOf(second).code], [true, "outdated"]);
-    assert.ok((await commands[order[1]]()).ok);
-  }
-});
-
-Deno.test("the rules of a token do not become the first ones because the last one is removed", async () => {
-  const { tokens, policies, replica } = await setUp();
-  valueOf(await policies.add(ROOT, "p, root, *, admin"));
-  replica.gate = Promise.resolve();
-  const [, created] = await Promise.all([
-    policies.remove(ROOT, "p, root, *, admin"),
-    tokens.create(ROOT, { name: "ci", roles: [], prefixes: ["app/"] }, stamp(replica)),
-  ]);
-  assert.equal(errorOf(created).code, "outdated");
 });
 
 Deno.test("lifetimes and quotas need level 4, and nothing is made without them", async () => {

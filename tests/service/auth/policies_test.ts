@@ -67,7 +67,7 @@ function codeOf(result: Result<unknown, ServiceError>): string {
   return result.ok ? "done" : result.error.code;
 }
 
-Deno.test("GuardedAccess allows everything while there is no policy", async () => {
+Deno.test("below level 5, GuardedAccess allows everything while there is no policy", async () => {
   const open = await setUp({ required: false });
   assert.equal(open.may(nobody, "write", "k"), "yes");
   const { may, access } = await setUp();
@@ -132,8 +132,6 @@ Deno.test("Policies.add() and remove() take effect at once, and are logged with 
     { rule: "p, ann, other, write", by: "bob", revision: 4 },
   ]);
   assert.equal(log.of("policy rule added").length, 2);
-  valueOf(await policies.remove(ANN, "p, ann, app/, write"));
-  assert.equal(may(ANN, "write", "other"), "yes", "there is no policy any more");
   replica.recordsFull = true;
   assert.equal(codeOf(await policies.add(ANN, "p, ann, *, read")), "recordsFull");
 });
@@ -151,33 +149,17 @@ Deno.test("Policies.add() refuses rules if clients need not authenticate, and li
   assert.equal(codeOf(await policies.add(ANN, "p, ann, *, read")), "recordsFull");
 });
 
-Deno.test("Policies.add() with keepAdmin refuses a first rule that locks out its author", async () => {
+Deno.test("with keepAdmin, nobody loses the permission admin by their own change", async () => {
+  const { policies } = await setUp({ file: "" });
   const keepAdmin = { keepAdmin: true };
-  const ops: Caller = { name: "ann", roles: ["ops"] };
-  const refused = ["p, ci, app/, write", "p, ann, *, write", "p, bob, *, admin"];
-  for (
-    const rule of [...refused, "p, ann, *, admin, deny", "g, ann, role:ops", "p, ops, *, admin"]
-  ) {
-    const { policies } = await setUp();
-    const answer = await policies.add(ops, rule, keepAdmin);
-    assert.equal(codeOf(answer), "policyLocksOut", rule);
-    assert.match(
-      answer.ok ? "" : answer.error.detail,
-      /run keva policy add "p, ann, \*, admin" first/,
-    );
-    valueOf(await policies.add(ops, rule));
-  }
-  for (const rule of ["p, ann, *, admin", "p, role:ops, *, admin"]) {
-    const { policies } = await setUp();
-    valueOf(await policies.add(ops, rule, keepAdmin));
-    valueOf(await policies.add(ops, "p, ci, app/, write", keepAdmin));
-  }
-  const { policies, access, operator } = await setUp();
-  const caller = valueOf(access.identify({ authorization: `Bearer ${operator}` }));
-  valueOf(await policies.add(caller, "p, ci, app/, write", keepAdmin));
-  const spaced = await (await setUp()).policies
-    .add({ name: "Ann Lee", roles: [] }, "p, ci, app/, write", keepAdmin);
-  assert.match(spaced.ok ? "" : spaced.error.detail, /"p, Ann Lee, \*, admin"/);
+  valueOf(await policies.add(ANN, "p, ann, *, admin"));
+  assert.equal(
+    codeOf(await policies.add(ANN, "p, ann, *, admin, deny", keepAdmin)),
+    "policyLocksOut",
+  );
+  assert.equal(codeOf(await policies.remove(ANN, "p, ann, *, admin", keepAdmin)), "policyLocksOut");
+  valueOf(await policies.add(ANN, "p, role:ops, *, admin", keepAdmin));
+  valueOf(await policies.remove({ ...ANN, roles: ["ops"] }, "p, ann, *, admin", keepAdmin));
 });
 
 Deno.test("Policies.add() waits for the members that can be reached", async () => {
@@ -253,8 +235,9 @@ Deno.test("Policies.test() returns the decision and its rule, and uses the roles
     roles: ["ops"],
     by,
     inForce: true,
+    credentials: [{ kind: "token", allowed: true, roles: ["ops"], by }],
   });
-  assert.deepEqual((await test("ci", ["ops"], "watch", "app/1")).by, by);
+  assert.deepEqual((await test("cd", ["ops"], "watch", "app/1")).by, by);
   const denied = await test("ci", ["ops"], "read", "app/1");
   assert.deepEqual([denied.allowed, denied.by?.source], [false, "policy.csv:2"]);
   assert.equal((await test("bot", [], "read", "other")).by, null);

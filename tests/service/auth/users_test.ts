@@ -48,19 +48,10 @@ async function setUp(required: boolean) {
   return { replica, clock, service, users, passwords, access, hashed, logIn, may, log };
 }
 
-Deno.test("a new user may do nothing, also if there were no rules, and tokens keep their access", async () => {
-  const { service, users, logIn, may } = await setUp(true);
-  const { token } = valueOf(await service.auth.tokens.create(OPERATOR, { name: "ci", roles: [] }));
+Deno.test("a new user may do nothing", async () => {
+  const { users, logIn, may } = await setUp(true);
   valueOf(await users.add(OPERATOR, "ann", "secret"));
-  const ann = await logIn("ann", "secret");
-  const ci = valueOf(service.identify({ authorization: `Bearer ${token.reveal()}` }));
-  assert.deepEqual([may(ann, "read", "a"), may(ci, "write", "a")], [false, true]);
-  for (const word of ["admin", "consume", "write"]) {
-    valueOf(await service.auth.policies.remove(OPERATOR, `p, role:full-access, *, ${word}`));
-  }
-  valueOf(await users.deleteRole(OPERATOR, "full-access"));
-  assert.deepEqual(valueOf(await service.auth.policies.list(OPERATOR)).rules, []);
-  assert.deepEqual([may(ann, "read", "a"), may(ci, "read", "a")], [false, false]);
+  assert.equal(may(await logIn("ann", "secret"), "read", "a"), false);
 });
 
 Deno.test("a role's permissions are rules for a key or a prefix, and other ranges are refused", async () => {
@@ -116,21 +107,15 @@ Deno.test("a new password or a deletion ends logins and watches, and no roles ar
   assert.equal(may(await logIn("ann", "new"), "read", "a"), false);
 });
 
-Deno.test("the last administrator stays, and so do the rules about a deleted user's name", async () => {
+Deno.test("the last administrator stays", async () => {
   const { service: { auth: { tokens, policies } }, users } = await setUp(true);
-  const kept = ["p, api, /registry/, consume", "p, role:admin, *, admin"];
-  for (const rule of kept) valueOf(await policies.add(OPERATOR, rule));
+  valueOf(await policies.add(OPERATOR, "p, role:admin, *, admin"));
   valueOf(await tokens.create(OPERATOR, { name: "boss", roles: ["admin"] }));
   const assertRefused = async (change: Answer<void>) =>
     assert.match(errorOf(await change).detail, /Nobody would have/);
   await assertRefused(users.deleteRole(OPERATOR, "admin"));
   await assertRefused(users.delete(OPERATOR, "boss"));
-  for (const name of ["ann", "api"]) valueOf(await users.add(OPERATOR, name, ""));
-  valueOf(await users.delete(OPERATOR, "api"));
-  assert.deepEqual(
-    valueOf(await policies.list(OPERATOR)).rules.map(({ rule }) => rule).sort(),
-    kept,
-  );
+  valueOf(await users.add(OPERATOR, "ann", ""));
   valueOf(await users.grantRole(OPERATOR, "ann", "admin"));
   valueOf(await users.delete(OPERATOR, "boss"));
   await assertRefused(users.deleteRole(OPERATOR, "admin"));

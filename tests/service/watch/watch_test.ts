@@ -189,6 +189,7 @@ class FakeAccess implements Access {
   }
 
   identify = () => ok(nobody);
+  readsSince = () => 0;
   check = () => assert.fail("what is seen is filtered");
   checkRange = () => refusal("forbidden", "hidden");
   readable = (_caller: unknown, demand: "read" | "watch") =>

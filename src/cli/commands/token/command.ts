@@ -6,32 +6,26 @@ import {
   lengthOf,
   limits,
   printableText,
-  shellWord,
   usageError,
-} from "../../base/mod.ts";
-import {
-  type KevaClient,
-  KevaError,
-  type OpenInvitation,
-  type TokenChange,
-  type TokenView,
-} from "../../client/mod.ts";
-import type { Context } from "../context.ts";
+  utf8,
+} from "../../../base/mod.ts";
+import { type KevaClient, KevaError } from "../../../client/mod.ts";
+import type { Context } from "../../context.ts";
 import {
   type ClusterConnectionSettings,
   connect,
   createClusterClient,
   resolveConnectionSettings,
-} from "../connect/connect.ts";
-import { createClientTls } from "../connect/credentials.ts";
+} from "../../connect/connect.ts";
+import { createClientTls } from "../../connect/credentials.ts";
 import {
   derCertificatesIn,
   type LoginInvitation,
   loginInvitationText,
-} from "../connect/login_invitation.ts";
-import { isLoopbackUrl, memberUrls } from "../connect/profile_update.ts";
-import { terminalSafeJson } from "../io/json_line.ts";
-import { printNotice, reportUnconfirmedNodes, warn } from "../io/messages.ts";
+} from "../../connect/login_invitation.ts";
+import { isLoopbackUrl, memberUrls } from "../../connect/profile_update.ts";
+import { terminalSafeJson } from "../../io/json_line.ts";
+import { printNotice, warn } from "../../io/messages.ts";
 import {
   clientCommand,
   lifetimeOption,
@@ -39,18 +33,20 @@ import {
   parseSeconds,
   repeatableOption,
   timeoutOption,
-} from "../io/options.ts";
-import { printSecret, secretOutputFileOption } from "../io/secret_output.ts";
-import { table } from "../io/table.ts";
-import { withCompletionKind } from "../io/value_kind.ts";
+} from "../../io/options.ts";
+import { printSecret, secretOutputFileOption } from "../../io/secret_output.ts";
+import { reportCreation, reportRevocation } from "../../io/access_change.ts";
+import { checkPrefixReach, rawPrefixOption } from "../../io/prefix_reach.ts";
+import { roughDuration, tokenListCommand } from "./list.ts";
+import { withCompletionKind } from "../../io/value_kind.ts";
 
 const CREATE_EPILOGUE = `
 The token is printed only once, because the cluster stores only a hash of it. If clients must
 authenticate themselves, create the first token on the machine of a node. There the command uses the
 operator token in the node's data directory, which is valid only on this node, until it stops.
 
-With --prefix, the same change adds rules for these keys, which go when the token is revoked. If they
-are the first rules, all other clients get the role full-access, so that they work as before.
+With --prefix, the same change adds rules for these keys, which go when the token is revoked. A token
+without a prefix may do only what rules allow for its name and roles.
 
 Examples:
   keva token create ci --prefix app/ --out ci.token
@@ -71,8 +67,9 @@ Examples:
 const NAME = "at most 64 letters, digits and . _ @ -";
 
 const REVOKE_EPILOGUE = `
-When the command has ended, all reachable nodes refuse the token. It lists the nodes that have not
-confirmed this. The rules of "keva token create --prefix" are removed; rules about the name stay.
+A name ends with its token, invitation, certificates and rules. An id ends only that token or
+invitation, and the rules if the name has no other credential. When the command has ended, all
+reachable nodes refuse them. It lists the nodes that have not confirmed this.
 
 Examples:
   keva token revoke ci
@@ -86,7 +83,7 @@ export function tokenCommand(context: Context) {
     .description("Creates, lists and revokes tokens, with which clients authenticate themselves.")
     .addCommand(createCommand(context))
     .addCommand(inviteCommand(context))
-    .addCommand(listCommand(context))
+    .addCommand(tokenListCommand(context))
     .addCommand(revokeCommand(context));
 }
 
@@ -99,6 +96,7 @@ function createCommand(context: Context) {
     .addOption(
       repeatableOption("--prefix <prefix>", "let it read, watch and write these keys; * is all"),
     )
+    .addOption(rawPrefixOption())
     .option("--read-only", "with --prefix: do not let it write")
     .option(
       "--quota <size>",
@@ -125,6 +123,10 @@ function createCommand(context: Context) {
       if (quotaBytes !== undefined && prefixes.length === 0) {
         throw usageError("--quota needs --prefix");
       }
+      for (const prefix of prefixes) {
+        // The node refuses these with advice of its own.
+        if (prefix !== "" && !prefix.endsWith("*")) checkPrefixReach(utf8(prefix), options);
+      }
       const client = await connect(context, options);
       await printSecret(context, out, async () => {
         const created = await client.createToken(name, role, {
@@ -136,7 +138,7 @@ function createCommand(context: Context) {
         if (out === undefined) {
           printNotice(context, "store the token now; it cannot be shown again");
         }
-        report(context, created, CREATED);
+        reportCreation(context, created);
         await warnOfRolesWithoutRules(context, client, role);
         return options.json ? terminalSafeJson(created) : `${printableText(created.token)}\n`;
       });
@@ -167,12 +169,15 @@ function inviteCommand(context: Context) {
         const client = createClusterClient(context, target);
         const invited = await client
           .inviteUser(name, { roles: options.role, ttlMs, lifetimeMs: options.lifetime });
-        report(context, invited, CREATED);
+        reportCreation(context, invited);
         await warnOfRolesWithoutRules(context, client, options.role);
         // The invitation ends with its token at the latest.
         const validMs = Math.min(ttlMs, options.lifetime ?? ttlMs);
+        const within = `as ${name}, within ${roughDuration(validMs) ?? `${validMs / 1000} s`}`;
         context.stderr.write(
-          `Run this once as ${name}, within ${duration(validMs) ?? `${validMs / 1000} s`}:\n`,
+          options.out === undefined || options.out === "-"
+            ? `Run this once ${within}:\n`
+            : `Run "keva login --file" with the file once ${within}.\n`,
         );
         const text = loginInvitationText(context.ports.hash, { ...cluster, ...invited });
         return `keva login ${text}\n`;
@@ -180,37 +185,12 @@ function inviteCommand(context: Context) {
     });
 }
 
-function listCommand(context: Context) {
-  return clientCommand("list")
-    .summary("list all tokens and open invitations")
-    .description("Lists all tokens and open invitations by name, without their secrets.")
-    .option("--invited", "list only the invitations")
-    .option("--json", "print the tokens as JSON, or with --invited the invitations")
-    .addOption(timeoutOption())
-    .action(async (options) => {
-      const client = await connect(context, options);
-      const tokens = options.invited ? [] : await client.tokens();
-      if (options.json && !options.invited) return context.stdout.write(terminalSafeJson(tokens));
-      const invitations = await client.userInvitations().catch((error) => {
-        // A node of an earlier version lacks this route, and has no invitations.
-        if (error instanceof KevaError && error.code === "routeUnknown") return [];
-        throw error;
-      });
-      if (options.json) return context.stdout.write(terminalSafeJson(invitations));
-      const now = context.ports.clock.wallTime();
-      const tables = [
-        ...tokens.length > 0 ? [tokenTable(tokens, now)] : [],
-        ...invitations.length > 0 ? [invitationTable(invitations, now)] : [],
-      ];
-      const none = `There are no ${options.invited ? "invitations" : "tokens"}.\n`;
-      context.stdout.write(tables.join("\n") || none);
-    });
-}
-
 function revokeCommand(context: Context) {
   return clientCommand("revoke")
-    .summary("revoke a token or an invitation")
-    .description("Revokes a token or an invitation, so that the nodes refuse it from now on.")
+    .summary("revoke a name with its credentials and rules")
+    .description(
+      "Revokes a name, a token or an invitation, so that the nodes refuse it from now on.",
+    )
     .addArgument(
       withCompletionKind(
         "token",
@@ -223,7 +203,10 @@ function revokeCommand(context: Context) {
       const client = await connect(context, options);
       const revoked = await client.revokeToken(nameOrId);
       context.stdout.write(`revoked ${printableText(revoked.name)}\n`);
-      report(context, revoked, REVOKED);
+      for (const { id } of revoked.certificates ?? []) {
+        printNotice(context, `revoked its certificate ${id}`);
+      }
+      reportRevocation(context, revoked, "token");
       const error = await client.tokens().then(() => null, (error: unknown) => error);
       if (error instanceof KevaError && error.code === "unauthenticated") {
         warn(
@@ -232,69 +215,7 @@ function revokeCommand(context: Context) {
             "operator.token in the data directory of a node",
         );
       }
-      if (revoked.leases === undefined) return;
-      const command = `keva lease revoke --owner ${shellWord(revoked.name)}`;
-      printNotice(
-        context,
-        `its leases (${revoked.leases}) stay until they expire, and a token that replaces it may ` +
-          `still renew them; if it was stolen, "${command}" ends them`,
-      );
     });
-}
-
-function tokenTable(tokens: readonly TokenView[], now: number): string {
-  const age = ({ createdAtMs }: TokenView) => duration(now - createdAtMs) ?? "new";
-  const left = ({ endsAtMs }: TokenView) =>
-    endsAtMs === undefined
-      ? "-"
-      : endsAtMs <= now
-      ? "expired"
-      : duration(endsAtMs - now) ?? "< 1 min";
-  const rows = tokens.map((token) => [...cellsOf(token), age(token), left(token)]);
-  const columns = tokens.some(({ endsAtMs }) => endsAtMs !== undefined) ? 5 : 4;
-  return table(
-    [["NAME", "ID", "ROLES", "AGE", "LEFT"], ...rows].map((row) => row.slice(0, columns)),
-  );
-}
-
-function invitationTable(invitations: readonly OpenInvitation[], now: number): string {
-  const rows = invitations.map((one) => [
-    ...cellsOf(one),
-    duration(one.expiresMs - now) ?? "< 1 min",
-    one.author ?? "-",
-  ]);
-  const head = ["INVITED", "ID", "ROLES", "LEFT", "BY"];
-  return table([head, ...rows]);
-}
-
-function cellsOf({ name, id, roles, isUser }: TokenView): string[] {
-  return [name, isUser ? "(password)" : id, roles.join(",") || "-"];
-}
-
-const UNITS = [["d", 86_400_000], ["h", 3_600_000], ["min", 60_000]] as const;
-
-/** Formats a duration roughly, as in "3 h". Undefined if it is less than a minute. */
-function duration(ms: number): string | undefined {
-  const unit = UNITS.find(([, unitMs]) => ms >= unitMs);
-  return unit && `${Math.floor(ms / unit[1])} ${unit[0]}`;
-}
-
-const CREATED = {
-  rule: "added the rule",
-  ruleOfName: "an earlier rule applies to this name",
-  pending: "may not accept it yet",
-};
-const REVOKED = {
-  rule: "removed the rule",
-  ruleOfName: 'a later token with this name gets this rule, unless you run "keva policy remove"',
-  pending: "may still accept the token",
-};
-
-function report(context: Context, change: TokenChange, words: typeof CREATED): void {
-  const { rules = [], rulesOfName = [], pending } = change;
-  for (const rule of rules) printNotice(context, `${words.rule}: ${rule}`);
-  for (const rule of rulesOfName) printNotice(context, `${words.ruleOfName}: ${rule}`);
-  reportUnconfirmedNodes(context, pending, words.pending);
 }
 
 /** A role is only a name, so a token with a mistyped or new one would be refused everything. */
@@ -328,10 +249,7 @@ async function describeCluster(
   context: Context,
   target: ClusterConnectionSettings,
 ): Promise<Authority & Pick<LoginInvitation, "clusterName" | "endpoints">> {
-  const list = await createClusterClient(context, target).endpoints().catch((error) => {
-    if (!(error instanceof KevaError && error.code === "routeUnknown")) throw error;
-    throw new CommandError('this node is too old for invitations; see "keva upgrade"');
-  });
+  const list = await createClusterClient(context, target).endpoints();
   const secure = target.endpoints.filter((url) => url.startsWith("https://"));
   const used = secure.length > 0 ? secure : target.endpoints;
   const all = [...new Set([...used, ...memberUrls(list.endpoints, used[0] as string)])];

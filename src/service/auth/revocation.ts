@@ -1,0 +1,178 @@
+/**
+ * Ends credentials. A name ends with its last credential, and the same command removes the rules
+ * about it.
+ */
+
+import { isRuleAbout, roleSubject, type Rule, ruleText } from "../../access/mod.ts";
+import {
+  type Clock,
+  err,
+  LARGER_COMMANDS_FORMAT_LEVEL,
+  limits,
+  type Log,
+  ok,
+} from "../../base/mod.ts";
+import type { Check, Mutation, Revision, Write } from "../../kv/mod.ts";
+import type { Replica } from "../../node/mod.ts";
+import type { TokenChange } from "../../wire/mod.ts";
+import { type AdminChangeContext, OUTDATED_REQUEST_ERROR } from "../admin_gate.ts";
+import { type Answer, refusal, type ServiceError } from "../errors.ts";
+import { waitUntilApplied } from "../record_change.ts";
+import { updateAccess } from "./audit.ts";
+import { CERTIFICATES, certificateView } from "./authority_records.ts";
+import { planFormerOwner } from "./former_owners.ts";
+import { LOGINS } from "./login_records.ts";
+import {
+  credentialsOf,
+  ENDED,
+  existingNames,
+  type HeldCredentials,
+  keepNames,
+  NAMES,
+  storeName,
+} from "./names.ts";
+import { ENFORCEMENT, type PolicyInForce, RULES } from "./policy_in_force.ts";
+import { ROOT } from "./role_rules.ts";
+import { roleOfToken } from "./token_rules.ts";
+import { TOKENS } from "./token_text.ts";
+
+type Options = {
+  readonly replica: Replica;
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly policy?: PolicyInForce | undefined;
+  /** Whether every client must authenticate. */
+  readonly required?: boolean | undefined;
+};
+
+type Request = AdminChangeContext & {
+  readonly name: string;
+  /** Ends only the credential with this id. */
+  readonly id?: string | undefined;
+  readonly by: string | null;
+  /** The error if there is nothing to end. */
+  readonly missing: ServiceError;
+};
+
+/** A command keeps room for this many operations besides its credentials and rules. */
+const SPARE_OPERATIONS = 24;
+
+const ROOT_NEEDED = refusal(
+  "parameterInvalid",
+  'The user root is needed until "etcdctl auth disable".',
+);
+
+export async function revoke(options: Options, request: Request): Answer<TokenChange> {
+  const { replica, policy, required } = options;
+  const { state } = replica;
+  const { name, asOf, missing } = request;
+  const held = credentialsOf(replica, name);
+  const ended = select(held, request);
+  const endsName = countOf(ended) === countOf(held);
+  const role = ended.token && roleSubject(roleOfToken(name, ended.token.check.id));
+  const isOwn = (rule: Rule) =>
+    (endsName && isRuleAbout(rule, name)) || (rule.kind === "permission" && rule.subject === role);
+  const own = RULES.all(state).filter(({ rule }) => isOwn(rule));
+  const record = NAMES.get(state, name);
+  const isLeftOver = own.length > 0 || (record !== undefined && record.since !== ENDED);
+  if (countOf(held) === 0 && !isLeftOver) return err(missing);
+  // A delayed request must not end what was made after it was sent.
+  if (countOf(ended) === 0 && (!endsName || own.some(({ revision }) => revision > asOf))) {
+    return err({ ...missing, detail: `The name ${name} is newer than this request, and stays.` });
+  }
+  // Without the setting that requires credentials, there is no operator token to replace root.
+  if (ended.token?.name === ROOT && !required && ENFORCEMENT.get(state)) return err(ROOT_NEEDED);
+
+  const credentials = planDeletions(replica, ended);
+  const operationsMax = state.level < LARGER_COMMANDS_FORMAT_LEVEL
+    ? limits.operationsPerCommandMax
+    : limits.operationsPerLargeCommandMax;
+  const fitting = own.slice(0, Math.max(0, operationsMax - countOf(ended) - SPARE_OPERATIONS));
+  const guard = policy ? policy.guardRemoval(fitting.map(({ name }) => name)) : [];
+  if (guard === null && countOf(ended) === 0) return err(LAST_RULES);
+  const removed = guard === null ? [] : fitting;
+  const staying = [...own.slice(removed.length), ...endsName ? policy?.fileRules ?? [] : []]
+    .map(({ rule }) => rule).filter((rule) => isRuleAbout(rule, name));
+
+  const write = (more: readonly Mutation[]) =>
+    updateAccess(options, {
+      checks: [...credentials.checks, ...guard ?? []],
+      mutations: [
+        ...credentials.mutations,
+        ...removed.map((one) => RULES.delete(one.name)),
+        ...more,
+      ],
+      // An invitation may have become a token, or a rule may be gone, which a retry would see.
+      conflict: (failed) =>
+        "of" in failed && failed.of === "token" ? missing : OUTDATED_REQUEST_ERROR,
+    }, request);
+  const forgotten = endsName && record ? [NAMES.delete(name)] : [];
+  const ending = staying.length > 0 ? storeName(replica, name, ENDED) : forgotten;
+  let changed = await write([
+    ...endsName ? ending : keepNames(replica, [name]),
+    ...ended.token || endsName ? formerOwner(options, name, ended) : [],
+  ]);
+  // A lack of room must not keep a credential valid.
+  if (!changed.ok && changed.error.code === "recordsFull") changed = await write(forgotten);
+  if (!changed.ok) return changed;
+  const leases = endsName ? replica.state.leases.pool.heldBy(name) : 0;
+  const tokenId = (ended.token ?? ended.login)?.check.id;
+  return ok({
+    name,
+    ...await waitUntilApplied(options, changed.value),
+    ...tokenId !== undefined && { tokenId },
+    ...ended.certificates.length > 0 && { certificates: ended.certificates.map(certificateView) },
+    ...removed.length > 0 && { rules: removed.map(({ rule }) => ruleText(rule)) },
+    ...staying.length > 0 && { rulesOfName: staying.map(ruleText) },
+    ...leases > 0 && { leases },
+  });
+}
+
+export const LAST_RULES = refusal(
+  "upgradeIncomplete",
+  'Until "keva upgrade finish", the last rule cannot be removed, because an empty policy would ' +
+    "allow everything.",
+);
+
+/** The credentials that the request names, and that are not newer than it. */
+function select(
+  { token, login, certificates }: HeldCredentials,
+  request: Request,
+): HeldCredentials {
+  const isMeant = (id: string, revision: Revision) =>
+    revision <= request.asOf && id === (request.id ?? id);
+  return {
+    token: token && isMeant(token.check.id, token.revision) ? token : undefined,
+    login: login && isMeant(login.check.id, login.revision) ? login : undefined,
+    certificates: certificates.filter(({ id, revision }) => isMeant(id, revision)),
+  };
+}
+
+function countOf({ token, login, certificates }: HeldCredentials): number {
+  return Number(token !== undefined) + Number(login !== undefined) + certificates.length;
+}
+
+function planDeletions({ state }: Replica, { token, login, certificates }: HeldCredentials): Write {
+  const checks: Check[] = [];
+  const mutations = certificates.map(({ id }) => CERTIFICATES.delete(id));
+  for (const [table, one] of [[TOKENS, token], [LOGINS, login]] as const) {
+    if (one === undefined) continue;
+    checks.push(table.isAt(one.name, one.revision));
+    mutations.push(table.delete(one.name));
+  }
+  // Roles that are granted to a user meanwhile change this record.
+  if (token?.check.isUser) checks.push(ENFORCEMENT.isAt(ENFORCEMENT.revision(state)));
+  return { checks, mutations };
+}
+
+function formerOwner(
+  { replica, policy }: Options,
+  name: string,
+  ended: HeldCredentials,
+): Mutation[] {
+  const permissions = policy?.permissions();
+  if (!permissions?.ok || permissions.value === null) return [];
+  const [roles, since] = [ended.token?.check.roles ?? [], existingNames(replica).get(name)];
+  const writable = permissions.value.of({ name, roles, since }).ranges("write");
+  return planFormerOwner(replica.state, { name, writable });
+}
