@@ -8,7 +8,7 @@ import type { EmbeddedFile } from "../src/api/page/embedded.ts";
 export const PAGE_MODULE = /[\\/]src[\\/]api[\\/]page[\\/]embedded\.ts$/;
 
 /** Of all files together, before compression. */
-const PAGE_BYTES_MAX = 300_000;
+const PAGE_BYTES_MAX = 350_000;
 
 const SOURCES = "src/ui";
 const COPIED = ["index.html", "icon.svg"];

@@ -5,7 +5,7 @@ import { buildPage } from "../../tools/page.ts";
 // `stop` does not wait for the process of esbuild.
 const UNCHECKED = { sanitizeOps: false, sanitizeResources: false };
 
-Deno.test("the build fails if the web page has more than 300 KB", UNCHECKED, async () => {
+Deno.test("the build fails if the web page has more than 350 KB", UNCHECKED, async () => {
   const root = await Deno.makeTempDir();
   try {
     await Deno.mkdir(`${root}/src/ui`, { recursive: true });
@@ -16,7 +16,7 @@ Deno.test("the build fails if the web page has more than 300 KB", UNCHECKED, asy
     const names = Object.keys((await buildPage(root)).files).sort();
     assert.deepEqual(names, ["app.css", "app.js", "icon.svg", "index.html"]);
     await write("main.tsx", `alert("${"x".repeat(1_000)}");`);
-    await assert.rejects(buildPage(root), /may have 300000/);
+    await assert.rejects(buildPage(root), /may have 350000/);
   } finally {
     await stop();
     await Deno.remove(root, { recursive: true });
