@@ -12,7 +12,7 @@ Deno.test("the build fails if the web page has more than 350 KB", UNCHECKED, asy
     const write = (name: string, text: string) =>
       Deno.writeTextFile(`${root}/src/ui/${name}`, text);
     for (const name of ["main.tsx", "style.css", "icon.svg"]) await write(name, "");
-    await write("index.html", "x".repeat(299_000));
+    await write("index.html", "x".repeat(349_000));
     const names = Object.keys((await buildPage(root)).files).sort();
     assert.deepEqual(names, ["app.css", "app.js", "icon.svg", "index.html"]);
     await write("main.tsx", `alert("${"x".repeat(1_000)}");`);
