@@ -128,12 +128,11 @@ export function recoverCommand(context: Context) {
           }
           await toFile(context, loaded, { ...file, signal });
           const path = pathInStore(file.store, file.name);
-          const source = shellPath(path) +
-            (file.encryption?.recipients.length ? " --age-identity KEY_FILE" : "");
+          const key = file.encryption?.recipients.length ? " --age-identity KEY_FILE" : "";
           const step = singleNodeConfig(context, old, node) === undefined
-            ? `restore it for all nodes of the new one: keva restore ${source}`
-            : `make a new one, which the other machines join: keva init --from ${source}`;
-          context.stdout.write(`Only if the old cluster is given up, ${step}\n`);
+            ? `restore it for all nodes of the new one: keva restore ${shellPath(path)}`
+            : `make a new one, which the other machines join: keva init --from ${shellPath(path)}`;
+          context.stdout.write(`Only if the old cluster is given up, ${step}${key}\n`);
         });
         context.stdout.write(
           "Before the new cluster starts, stop all nodes that still have the old data, and keep them " +
