@@ -3,7 +3,7 @@
  * cluster took away later. Access that it gave later is left out like any other later write.
  */
 
-import { parseRule, roleSubject, type Rule, ruleText } from "../../access/mod.ts";
+import { parseRule, roleSubject, type Rule, ruleText, UPGRADE_RULE } from "../../access/mod.ts";
 import { RECIPIENTS, type RecordSet, storedRecipients } from "../../backup/mod.ts";
 import { assert, bytesEqual, type Hash, IDENTITY_FORMAT_LEVEL } from "../../base/mod.ts";
 import { CERTIFICATE_RECORD_PREFIX } from "../../members/mod.ts";
@@ -11,7 +11,9 @@ import { type RecordSource, type StateRecord, storedFormatLevel } from "../../kv
 import {
   AUTHORITY,
   CERTIFICATES,
+  ENDED,
   ENFORCEMENT,
+  NAMES,
   ruleRecord,
   RULES,
   TOKENS,
@@ -23,9 +25,9 @@ export type LaterState = {
   readonly forkedAt: number;
 };
 
-const [ROLE_PREFIX, NAME_PREFIX] = ["role/", "name/"];
-/** The settings that end with a revocation: certificates, etcd's roles, and the ages of names. */
-const REVOCABLE_PREFIXES = [CERTIFICATE_RECORD_PREFIX, ROLE_PREFIX, NAME_PREFIX];
+const ROLE_PREFIX = "role/";
+/** The settings that end with a revocation: certificates and etcd's roles. */
+const REVOCABLE_PREFIXES = [CERTIFICATE_RECORD_PREFIX, ROLE_PREFIX];
 /** Takes the place of the last rule where an empty policy would allow everything. */
 const PLACEHOLDER = "p, role:nobody, *, admin, deny";
 
@@ -45,6 +47,7 @@ export function keepRevocations(restored: Restored, later: LaterState): string[]
     ...isEnforcedLater ? requireLogins(records, later) : [],
     ...narrowRules(records, later, takesAllRules),
   ];
+  if (level >= IDENTITY_FORMAT_LEVEL) endNames(records, later);
   if (takeNewer(records, later.records.record("setting", AUTHORITY.name), "replace")) {
     notes.push("the CA is the later one");
   }
@@ -71,7 +74,7 @@ function allowsEverything(records: RecordSource): boolean {
 
 /** It stands for the empty policy of before an upgrade, and lower format levels cannot hold it. */
 function isUpgradeRule(rule: Rule): boolean {
-  return rule.kind === "permission" && rule.subject === "keva:before-upgrade";
+  return ruleText(rule) === ruleText(UPGRADE_RULE);
 }
 
 /** Keeps encrypting for the newest keys, because an earlier one may have been withdrawn. */
@@ -100,15 +103,24 @@ function endCredentials(records: RecordSet, later: LaterState): string[] {
   for (const record of records.records("setting")) {
     const isRevocable = REVOCABLE_PREFIXES.some((prefix) => record.name.startsWith(prefix));
     if (isRevocable && isGone(record, later)) records.delete(record);
-    // A name that has ended and was given again must not keep the age of its former holder.
-    const now = record.name.startsWith(NAME_PREFIX) && later.records.record("setting", record.name);
-    if (now && now.revision > record.revision) records.set(now);
   }
   const revoked = certificates.filter(({ id }) => CERTIFICATES.get(records, id) === undefined);
   return [
     ...notes,
     ...revoked.map(({ id, name }) => `the certificate ${id} of ${name} stays revoked`),
   ];
+}
+
+/** Lets no new credential inherit from a name that has ended, whether or not it was given again. */
+function endNames(records: RecordSet, later: LaterState): void {
+  for (const name of NAMES.all(records)) {
+    const hasEnded = name.revision <= later.forkedAt &&
+      NAMES.get(later.records, name.name)?.since !== name.since;
+    if (hasEnded && name.since !== ENDED) records.delete(NAMES.toRecord(name, 0));
+  }
+  for (const name of NAMES.all(later.records)) {
+    if (name.since === ENDED) takeNewer(records, NAMES.toRecord(name, name.revision), "add");
+  }
 }
 
 /** Nobody could log in without the users that were added before authentication was enabled. */

@@ -1,15 +1,22 @@
 /** A restore keeps every revocation that the location of its backup knows. */
 
 import assert from "node:assert/strict";
-import { parseRule, ruleText } from "../../../src/access/mod.ts";
+import { parseRule, ruleText, UPGRADE_RULE } from "../../../src/access/mod.ts";
 import { type Age, checkBackup, RECIPIENTS } from "../../../src/backup/mod.ts";
 import { type Disk, Secret } from "../../../src/base/mod.ts";
-import type { Check, Mutation, RecordSource } from "../../../src/kv/mod.ts";
+import {
+  type Check,
+  type Mutation,
+  raiseLevelCommand,
+  type RecordSource,
+} from "../../../src/kv/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import {
   AUTHORITY,
   CERTIFICATES,
+  ENDED,
   ENFORCEMENT,
+  NAMES,
   ruleRecord,
   RULES,
   TOKENS,
@@ -248,4 +255,28 @@ Deno.test("what a restored cluster has revoked stays revoked in a second restore
     disk,
   });
   assert.match(again.stderr, /must not be used again; give --after-revision 1\d{12}\n/);
+});
+
+Deno.test("a name that has ended passes nothing on", async () => {
+  const { disk, change } = await started();
+  const named = (name: string, since: number) => NAMES.set({ name, since });
+  const at = await change(["kept", "gone", "reused"].map((name) => named(name, 2)));
+  await change([NAMES.delete("gone"), named("reused", 9), named("inFiles", ENDED)]);
+  const { records } = await restore(disk, BACKUPS, "--at", at);
+  const ages = NAMES.all(records).map(({ name, since }) => [name, since]);
+  assert.deepEqual(ages, [["inFiles", ENDED], ["kept", 2]]);
+});
+
+Deno.test("an empty policy of before an upgrade stays open only while the rule for it does", async () => {
+  const { cluster, disk, change } = await started({ levelMax: 4 });
+  const at = await change([token("app")]);
+  await cluster.stop("n1");
+  cluster.levelMax.delete("n1");
+  await cluster.start("n1");
+  await cluster.leader();
+  const { checks, mutations } = raiseLevelCommand(cluster.node("n1").state.records("setting"), 5);
+  await change([...mutations, rule(ruleText(UPGRADE_RULE)), rule(READ)], [...checks]);
+  assert.deepEqual((await restore(disk, BACKUPS, "--at", at)).rules, []);
+  await change([withoutRule(ruleText(UPGRADE_RULE))]);
+  assert.deepEqual((await restore(disk, BACKUPS, "--at", at)).rules, [READ]);
 });
