@@ -112,15 +112,10 @@ import type {
 } from "./types.ts";
 import { parseTransactionAnswer, transactionToJson, TXN_ROUTE } from "./txn.ts";
 import { watch, watchMembers } from "./watch.ts";
-import {
-  checkFunction,
-  checkUpdateOptions,
-  checkWriteOptions,
-  withKeys,
-  withPrefix,
-} from "./arguments.ts";
+import { checkFunction, checkLimits, encodedName, withKeys, withPrefix } from "./arguments.ts";
+import * as known from "./options.ts";
+import { checked } from "./options.ts";
 import { LiveValue } from "./live.ts";
-import { under } from "./permissions.ts";
 import { KeptKey } from "./registration.ts";
 import { Updater } from "./update.ts";
 import { bodyOf, JSON_TYPE, jsonOf, jsonText, notJson, readable, STRING_TYPE } from "./values.ts";
@@ -177,6 +172,7 @@ export class KevaClient {
   readonly #tasks = new Set<Task>();
 
   constructor(options: KevaClientOptions) {
+    options = checked(options, known.CLIENT);
     const scheme = (options.caFile ?? options.certFile) === undefined ? "http" : "https";
     const written = [options.endpoints ?? []].flat().flatMap((text) =>
       String(text).replace(/,\s*$/, "").split(",")
@@ -219,6 +215,7 @@ export class KevaClient {
    * that may start before the nodes do. Throws if they refuse the credentials.
    */
   async ready(options: ReadyOptions = {}): Promise<void> {
+    options = checked(options, known.READY);
     const { signal, waitMs = Infinity } = options;
     const endsAtMs = performance.now() + waitMs;
     const interruption = new Interruption(options);
@@ -238,6 +235,7 @@ export class KevaClient {
 
   /** The item, or null if the key does not exist. Linearizable unless `consistency` is `stale`. */
   async get(key: Bytes, options: GetOptions = {}): Promise<Item & UntypedReaders | null> {
+    options = checked(options, known.GET);
     const target = withParameters(keyTarget(bytesOf(key)), queryParametersForRead(options));
     const request = { method: "GET", target, sendsTimeout: true } as const;
     const { response, body } = await this.#send(request, options);
@@ -260,12 +258,10 @@ export class KevaClient {
   }
 
   async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<PutAnswer> {
+    options = checked(options, known.PUT);
     const { body, contentType: usualType } = bodyOf(value);
     const contentType = options.contentType ?? usualType;
-    // A step of a transaction takes `ttl` in seconds, so programs in JavaScript try that here too.
-    const { ttl } = options as { readonly ttl?: number };
-    const hasEnd = (options.lease ?? options.expiresMs) !== undefined;
-    const { ttlMs = ttl && !hasEnd ? 1000 * ttl : undefined } = options;
+    const { ttlMs } = options;
     const answer = await this.#write("PUT", key, {
       headers: { "content-type": contentType, ...expiry(options), ...conditions(options) },
       parameters: {
@@ -298,10 +294,12 @@ export class KevaClient {
     value: unknown,
     options: Omit<PutOptions, "contentType"> = {},
   ): Promise<PutAnswer> {
+    options = checked(options, known.PUT_JSON);
     return await this.put(key, jsonText(value), { ...options, contentType: JSON_TYPE });
   }
 
   async delete(key: Bytes, options: WriteOptions = {}): Promise<DeleteAnswer> {
+    options = checked(options, known.WRITE);
     const answer = await this.#write("DELETE", key, { headers: conditions(options), options });
     const { revision, existed } = json(answer);
     return { revision: Number(revision), existed: existed === true };
@@ -326,10 +324,8 @@ export class KevaClient {
     given: Partial<FolderListOptions> | Bytes = {},
     more?: ListOptions,
   ): AsyncGenerator<ListEntry, void, void> {
-    const options = withPrefix(
-      given,
-      typeof given === "string" || isBinary(given) ? { values: true, ...more } : more,
-    );
+    const rest = typeof given === "string" || isBinary(given) ? { values: true, ...more } : more;
+    const options = checked(withPrefix<Partial<FolderListOptions>>(given, rest), known.LIST);
     return list(this.#pageRequests(options), options);
   }
 
@@ -337,8 +333,9 @@ export class KevaClient {
    * Returns the newest revision, or the one that was the newest `at` a moment. Pass it to several
    * reads to make them see the same state.
    */
-  revision(options: RevisionOptions = {}): Promise<number> {
-    return revisionAt(this.#pageRequests(options), options);
+  async revision(options: RevisionOptions = {}): Promise<number> {
+    options = checked(options, known.REVISION);
+    return await revisionAt(this.#pageRequests(options), options);
   }
 
   /**
@@ -346,22 +343,23 @@ export class KevaClient {
    * end of the history, the generator returns the revision after which the changes are complete.
    */
   history(options: HistoryOptions): AsyncGenerator<PastChange, number | undefined, void> {
-    options = withKeys(options, arguments[1]);
+    options = checked(withKeys(options, arguments[1]), known.HISTORY);
     return history(this.#historyRequests(options), options);
   }
 
   /** The keys whose items differ between two moments, in order. */
   diff(options: DiffOptions): AsyncGenerator<Difference, void, void> {
-    options = withKeys(options, arguments[1]);
+    options = checked(withKeys(options, arguments[1]), known.DIFF);
     return diff(this.#historyRequests(options), options);
   }
 
   /** Tells before a large write whether the history could keep it. It needs a node of 0.4.0. */
-  historyRoom(
+  async historyRoom(
     options: CallOptions & { readonly prefix?: Bytes | undefined } = {},
   ): Promise<HistoryRoom> {
+    options = checked(options, known.ROOM);
     const target = withParameters("/v1/history/room", bytesParameter("prefix", options.prefix));
-    return this.#json({ method: "GET", target }, options);
+    return await this.#json({ method: "GET", target }, options);
   }
 
   /**
@@ -369,7 +367,8 @@ export class KevaClient {
    * `conditionFailed` if one of those keys has changed after `until`. The timeout is for each part.
    */
   async revert(options: RevertOptions): Promise<RevertAnswer> {
-    options = withKeys(options, arguments[1]);
+    options = checked(withKeys(options, arguments[1]), known.REVERT);
+    checkLimits([options.key ?? options.prefix], options.all);
     const resolve = async (at: Moment | undefined) =>
       typeof at === "number" ? at : await this.revision({ ...options, at });
     const [since, until] = [await resolve(options.since), await resolve(options.until)];
@@ -387,6 +386,7 @@ export class KevaClient {
     transaction: Transaction,
     options: TransactionOptions = {},
   ): Promise<TransactionAnswer> {
+    options = checked(options, known.TRANSACTION);
     const { idempotencyKey = randomKey() } = options;
     const body = utf8(transactionToJson(transaction));
     const headers = { "content-type": JSON_TYPE };
@@ -404,7 +404,7 @@ export class KevaClient {
     given: WatchOptions | Bytes = {},
     more?: WatchOptions,
   ): AsyncGenerator<WatchEvent & UntypedReaders, void, void> {
-    const options = withKeys(given as WatchOptions | string, more);
+    const options = checked(withKeys(given as WatchOptions | string, more), known.WATCH);
     const { key, transactions = false } = options;
     const { prefix = key ?? "", initial = false, from, timeoutMs = this.#timeoutMs, signal } =
       options;
@@ -439,8 +439,8 @@ export class KevaClient {
     options: LiveOptions<T> = {},
   ): Promise<Live<T>> {
     const given = "~standard" in options ? { schema: options as Schema<T> } : options;
-    const { key, prefix, ...more } = withPrefix(keys, undefined, ["key"]);
-    const about = { ...more, ...given, name: bytesOf(key ?? prefix), isKey: key !== undefined };
+    const { key, prefix, ...more } = checked({ ...withPrefix(keys), ...given }, known.LIVE);
+    const about = { ...more, name: bytesOf(key ?? prefix), isKey: key !== undefined };
     return await this.#start((onClose) => new LiveValue(this, { ...about, onClose }));
   }
 
@@ -455,7 +455,7 @@ export class KevaClient {
     options: UpdateOptions = {},
   ): Promise<T> {
     checkFunction(change, "update");
-    checkUpdateOptions(options);
+    options = checked(options, known.UPDATE);
     return await this.#updater.update(bytesOf(key), change, options);
   }
 
@@ -465,12 +465,15 @@ export class KevaClient {
     value: Bytes | object,
     options: RegisterOptions = {},
   ): Promise<Registration> {
+    options = checked(options, known.REGISTER);
+    bodyOf(value); // fails before a lease is granted
     const about = { ...options, key: bytesOf(key), value: value as Bytes };
     return await this.#start((onClose) => new KeptKey(this, { ...about, onClose }));
   }
 
   /** Makes a lease. Unless it is renewed, it ends after `ttlMs` and its items are deleted. */
   async grantLease(ttlMs: number, options: GrantOptions = {}): Promise<Lease> {
+    options = checked(options, known.GRANT);
     const { id, idempotencyKey = randomKey() } = options;
     const chosen: Record<string, string> = id === undefined ? {} : { id: encodeURIComponent(id) };
     const target = withParameters(LEASES, { ttl: seconds(ttlMs), ...chosen });
@@ -485,6 +488,7 @@ export class KevaClient {
 
   /** Renews a lease now, and then in the background until it is lost or `stop` is called. */
   async keepLease(id: string, options: CallOptions & KeepOptions = {}): Promise<KeptLease> {
+    options = checked(options, known.KEEP);
     const sinceSent = new Stopwatch();
     const lease = await this.renewLease(id, options);
     return new LeaseKeeper(this, { ...options, lease, sinceSent });
@@ -504,6 +508,7 @@ export class KevaClient {
 
   /** The lease, or null if it has ended. */
   async lease(id: string, options: LeaseOptions = {}): Promise<LeaseView | null> {
+    options = checked(options, known.LEASE);
     const target = withParameters(leaseTarget(id), options.keys === true ? { keys: "true" } : {});
     try {
       const fields = await this.#json({ method: "GET", target, sendsTimeout: true }, options);
@@ -526,6 +531,7 @@ export class KevaClient {
   async leases(
     options: CallOptions & { readonly owner?: string | undefined } = {},
   ): Promise<readonly Lease[]> {
+    options = checked(options, known.LEASES);
     const target = withParameters(LEASES, bytesParameter("owner", options.owner));
     const answer = await this.#send({ method: "GET", target, sendsTimeout: true }, options);
     return json(answer)["leases"] as readonly Lease[];
@@ -533,7 +539,7 @@ export class KevaClient {
 
   /** Ends all leases of a caller, deletes their items, and returns their number. Needs `admin`. */
   async revokeLeasesOf(owner: string, options: CallOptions = {}): Promise<number> {
-    const target = withParameters(LEASES, bytesParameter("owner", owner));
+    const target = withParameters(LEASES, { owner: encodedName(owner) });
     // All requests have one stamp, so that leases which are granted meanwhile do not prolong this.
     const about = {
       target,
@@ -556,6 +562,8 @@ export class KevaClient {
     if (typeof options === "function") {
       throw invalidArgument("lock takes no function", "Use withLock.");
     }
+    options = checked(options, known.LOCK);
+    if (options.value !== undefined) bodyOf(options.value); // fails before a lease is granted
     return await acquireLock(this, bytesOf(name), options);
   }
 
@@ -570,13 +578,16 @@ export class KevaClient {
   }
 
   /** Waits until this caller leads. An election is a lock whose `value` says who holds it. */
-  elect(name: Bytes, value: Bytes, options: Omit<LockOptions, "value"> = {}): Promise<Lock> {
-    return this.lock(name, { ...options, value });
+  async elect(name: Bytes, value: Bytes, options: Omit<LockOptions, "value"> = {}): Promise<Lock> {
+    options = checked(options, known.ELECT);
+    bodyOf(value);
+    return await this.lock(name, { ...options, value });
   }
 
   /** The leader of an election or the holder of a lock; null if there is none. */
-  holder(name: Bytes, options: CallOptions = {}): Promise<Holder | null> {
-    return holder(this, bytesOf(name), options);
+  async holder(name: Bytes, options: CallOptions = {}): Promise<Holder | null> {
+    options = checked(options, known.CALL);
+    return await holder(this, bytesOf(name), options);
   }
 
   /** Yields the lock's holder, now and after each change. Short-lived holders may be skipped. */
@@ -584,6 +595,7 @@ export class KevaClient {
     name: Bytes,
     options: CallOptions & InterruptionOptions = {},
   ): AsyncGenerator<Holder | null, void, void> {
+    options = checked(options, known.FOLLOW);
     return watchHolder(this, bytesOf(name), options);
   }
 
@@ -591,10 +603,11 @@ export class KevaClient {
    * Streams a snapshot of all data from one node, with every write acknowledged before the call.
    * The timeout applies until the response begins. Read `chunks` to the end, or abort the signal.
    */
-  backup(options: CallOptions = {}): Promise<BackupStream> {
+  async backup(options: CallOptions = {}): Promise<BackupStream> {
+    options = checked(options, known.CALL);
     const { timeoutMs = this.#timeoutMs, signal } = options;
     this.#checks?.begin();
-    return openBackup(this.#transport, { timeoutMs, signal });
+    return await openBackup(this.#transport, { timeoutMs, signal });
   }
 
   /** The state of all members, as known to the node that answers. */
@@ -658,6 +671,7 @@ export class KevaClient {
   watchMembers(
     options: CallOptions & InterruptionOptions = {},
   ): AsyncGenerator<MemberUpdate, void, void> {
+    options = checked(options, known.FOLLOW);
     const { timeoutMs = this.#timeoutMs, signal } = options;
     this.#checks?.begin();
     return watchMembers(this.#transport, { ...options, timeoutMs, signal });
@@ -720,6 +734,7 @@ export class KevaClient {
     roles: readonly string[] = [],
     options: TokenOptions = {},
   ): Promise<NewToken> {
+    options = checked(options, known.TOKEN);
     const { prefixes = [], readOnly = false, quotaBytes, lifetimeMs } = options;
     // `prefixes` and `readOnly` are sent only if set, because older nodes refuse unknown fields.
     const access = (prefixes.length > 0 || readOnly) && { prefixes, readOnly };
@@ -735,6 +750,7 @@ export class KevaClient {
 
   /** Creates a one-time secret for {@link logIn}. It replaces earlier ones for the name. */
   async inviteUser(name: string, options: InviteOptions = {}): Promise<UserInvitation> {
+    options = checked(options, known.INVITE);
     const sent = jsonRequest({
       name,
       roles: options.roles,
@@ -765,7 +781,7 @@ export class KevaClient {
 
   /** Revokes a token, or the invitation for one. */
   async revokeToken(nameOrId: string, options: CallOptions = {}): Promise<TokenChange> {
-    const target = `/v1/tokens?name=${encodeURIComponent(nameOrId)}`;
+    const target = `/v1/tokens?name=${encodedName(nameOrId)}`;
     return await this.#json({ method: "DELETE", target, asOf: new AsOfRevisionHeader() }, options);
   }
 
@@ -776,6 +792,7 @@ export class KevaClient {
 
   /** Adds a rule in the form that {@link policy} returns, such as `p, ci, app/, write`. */
   async addPolicy(rule: string, options: PolicyAddOptions = {}): Promise<PolicyChange> {
+    options = checked(options, known.POLICY);
     const sent = jsonRequest({ rule }, keepAdmin(options));
     const request = {
       method: "POST",
@@ -787,6 +804,7 @@ export class KevaClient {
   }
 
   async removePolicy(rule: string, options: PolicyAddOptions = {}): Promise<PolicyChange> {
+    options = checked(options, known.POLICY);
     const target = `/v1/policy?rule=${encodeURIComponent(rule)}`;
     const about = { target, headers: keepAdmin(options), asOf: new AsOfRevisionHeader() };
     return await this.#json({ method: "DELETE", ...about }, options);
@@ -800,33 +818,19 @@ export class KevaClient {
 
   /** Limits the data under a prefix. Writes beyond that fail with `quotaExceeded`. */
   async setQuota(prefix: Bytes, quotaBytes: number, options: CallOptions = {}): Promise<void> {
-    const target = withParameters(QUOTAS, bytesParameter("prefix", prefix));
+    const target = quotaTarget(prefix);
     const about = { target, isRepeatable: true, asOf: new AsOfRevisionHeader() };
     await this.#send({ method: "PUT", ...about, ...jsonRequest({ quotaBytes }) }, options);
   }
 
   async removeQuota(prefix: Bytes, options: CallOptions = {}): Promise<void> {
-    const target = withParameters(QUOTAS, bytesParameter("prefix", prefix));
+    const target = quotaTarget(prefix);
     await this.#send({ method: "DELETE", target, asOf: new AsOfRevisionHeader() }, options);
   }
 
   /** What the caller itself may do. It needs no permission. */
   permissions(options: CallOptions = {}): Promise<OwnPermissions> {
     return this.#json({ method: "GET", target: "/v1/policy/own" }, options);
-  }
-
-  /**
-   * Whether the caller may watch any key under `prefix`. A watch hides the other keys instead of
-   * failing. Nodes before 0.4.0 cannot tell, so with them the answer is true.
-   */
-  async mayWatch(prefix: Bytes, options: CallOptions = {}): Promise<boolean> {
-    const request = { method: "GET", target: "/v1/policy/own" } as const;
-    try {
-      return under(bytesOf(prefix), await this.#json(request, options)).watch.length > 0;
-    } catch (error) {
-      if (error instanceof KevaError && error.status === 404) return true;
-      throw error;
-    }
   }
 
   /** Whether the policy allows an action, and which rule decides. */
@@ -853,9 +857,10 @@ export class KevaClient {
   }
 
   /** Drops the former certificate authority and its client certificates. Safe to repeat. */
-  finishRotation(options: FinishRotationOptions = {}): Promise<Rotation> {
+  async finishRotation(options: FinishRotationOptions = {}): Promise<Rotation> {
+    options = checked(options, known.FINISH_ROTATION);
     const target = `${AUTHORITY}/finish${options.force === true ? "?force=true" : ""}`;
-    return this.#changeAuthority({ target }, options);
+    return await this.#changeAuthority({ target }, options);
   }
 
   /** The client certificates that the authority has issued and that are not revoked. */
@@ -864,18 +869,19 @@ export class KevaClient {
   }
 
   /** Issues a client certificate. `publicKey` is ECDSA on the curve P-256, as PEM. */
-  issueCertificate(
+  async issueCertificate(
     name: string,
     publicKey: string,
     options: IssueOptions = {},
   ): Promise<IssuedCertificate> {
+    options = checked(options, known.ISSUE);
     const sent = jsonRequest({ name, publicKey, ttlMs: options.ttlMs });
-    return this.#changeAuthority({ target: CERTIFICATES, ...sent }, options);
+    return await this.#changeAuthority({ target: CERTIFICATES, ...sent }, options);
   }
 
   /** Revokes the certificate with this id, or all with this name, and closes their connections. */
   async revokeCertificate(nameOrId: string, options: CallOptions = {}): Promise<Revocation> {
-    const target = `${CERTIFICATES}?name=${encodeURIComponent(nameOrId)}`;
+    const target = `${CERTIFICATES}?name=${encodedName(nameOrId)}`;
     return await this.#json({ method: "DELETE", target, asOf: new AsOfRevisionHeader() }, options);
   }
 
@@ -899,12 +905,13 @@ export class KevaClient {
   }
 
   async #changeMember<T>(
-    { method, target, name }: Pick<Request, "method" | "target"> & { readonly name?: string },
+    change: Pick<Request, "method" | "target"> & { readonly name?: string },
     options: CallOptions,
   ): Promise<T> {
-    const named = name === undefined
-      ? target
-      : withParameters(target, { name: encodeURIComponent(name) });
+    const { method, target } = change;
+    const named = "name" in change
+      ? withParameters(target, { name: encodedName(change.name) })
+      : target;
     const request = { method, target: named, sendsTimeout: true, isRepeatable: true };
     return await this.#json({ ...request, asOf: new AsOfRevisionHeader() }, options);
   }
@@ -941,13 +948,12 @@ export class KevaClient {
   }
 
   #requestDrain(method: "POST" | "DELETE", node: string, options: CallOptions): Promise<Answer> {
-    const { timeoutMs = this.#timeoutMs, signal } = options;
+    const { timeoutMs = this.#timeoutMs, signal } = checked(options, known.CALL);
     return requestDrain(this.#transport, { method, node, timeoutMs, signal });
   }
 
   #write(method: "PUT" | "DELETE", key: Bytes, write: KeyWrite): Promise<Answer> {
     const { options, parameters = {}, ...more } = write;
-    checkWriteOptions(options);
     const target = withParameters(keyTarget(bytesOf(key)), parameters);
     const { idempotencyKey = randomKey() } = options;
     return this.#send({ method, target, sendsTimeout: true, idempotencyKey, ...more }, options);
@@ -975,7 +981,9 @@ export class KevaClient {
     return json(await this.#send(request, options)) as T;
   }
 
+  /** A method that has more options than those of every call has checked them before. */
   #send(request: Call, options: CallOptions): Promise<Answer> {
+    options = checked(options, known.CALL);
     this.#checks?.begin();
     const timeoutMs = options.timeoutMs ?? this.#timeoutMs;
     const mark = options.asJob !== undefined &&
@@ -1026,8 +1034,13 @@ function seconds(ms: number): string {
   return String(Math.round(ms) / 1000);
 }
 
+function quotaTarget(prefix: Bytes): string {
+  bytesOf(prefix); // a missing prefix must not become an empty one
+  return withParameters(QUOTAS, bytesParameter("prefix", prefix));
+}
+
 function leaseTarget(id: string): string {
-  return `${LEASES}/${encodeURIComponent(id)}`;
+  return `${LEASES}/${encodedName(id)}`;
 }
 
 function leaseIn({ id, ttlMs, expiresMs }: Record<string, unknown>): Lease {

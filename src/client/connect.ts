@@ -3,6 +3,8 @@
 import { warnOnConsole } from "./callbacks.ts";
 import { KevaClient, type KevaClientOptions } from "./client.ts";
 import { invalidArgument, KevaError } from "./error.ts";
+import { typeNameOf } from "./key_target.ts";
+import { checked, CLIENT, READY } from "./options.ts";
 import { isEmptyVariable, variable } from "./runtime.ts";
 import type {
   Bytes,
@@ -36,6 +38,7 @@ export interface ConnectedClient extends KevaClient {
 /** The first node of `keva dev`. */
 const LOCAL_ENDPOINT = "127.0.0.1:3801";
 const WAIT_MS = 30_000;
+const CREDENTIALS = ["token", "tokenFile", "certFile"] as const;
 
 /**
  * Returns a client once the cluster serves requests. Options that are not given come from
@@ -44,19 +47,20 @@ const WAIT_MS = 30_000;
 export async function connect(
   given: ConnectOptions | string | readonly string[] = {},
 ): Promise<ConnectedClient> {
-  const options =
-    (typeof given === "string" || Array.isArray(given) || "href" in given
-      ? { endpoints: [given].flat() }
-      : given) as ConnectOptions;
-  // The variables may name another cluster than the one that was meant.
-  const foreign = Object.keys(options).find((name) =>
-    /^(endpoint|(host|url|server)s?|port)$/i.test(name)
+  const isEndpoints = typeof given === "string" || Array.isArray(given) ||
+    typeNameOf(given) === "URL";
+  const options = checked(
+    (isEndpoints ? { endpoints: [given].flat() } : given) as ConnectOptions,
+    { ...CLIENT, ...READY },
   );
-  if (foreign && !options.endpoints) {
-    throw invalidArgument(`there is no option ${foreign}`, 'Write { endpoints: ["host1:3801"] }.');
+  const next = "Set KEVA_ENDPOINTS, or pass the option endpoints.";
+  // What was meant to name a cluster is missing, and the default may be another one.
+  const isMissing = arguments.length > 0 && arguments[0] === undefined ||
+    "endpoints" in options && !options.endpoints;
+  if (isMissing) {
+    throw invalidArgument("the endpoints that were passed are undefined or empty", next);
   }
   const named = options.endpoints ?? variable("KEVA_ENDPOINTS");
-  const next = "Set KEVA_ENDPOINTS, or pass the option endpoints.";
   if (named === undefined && isEmptyVariable("KEVA_ENDPOINTS")) {
     throw invalidArgument("KEVA_ENDPOINTS is empty", next);
   }
@@ -102,5 +106,13 @@ function credentialsInVariables(options: ConnectOptions): Partial<KevaClientOpti
     ...!hasOwnTls && options.certFile === undefined &&
       { certFile: variable("KEVA_CERT"), keyFile: options.keyFile ?? variable("KEVA_KEY") },
   };
-  return Object.fromEntries(Object.entries(found).filter(([, value]) => value !== undefined));
+  const used = Object.fromEntries(Object.entries(found).filter(([, value]) => value !== undefined));
+  // The credentials of the environment may be stronger than those that were meant.
+  const missing = CREDENTIALS.find((name) => name in options && options[name] === undefined);
+  const hasOwn = CREDENTIALS.some((name) => options[name] !== undefined);
+  if (missing === undefined || hasOwn || !CREDENTIALS.some((name) => name in used)) return used;
+  throw invalidArgument(
+    `the option ${missing} is undefined`,
+    "Give it a value, or leave it out to use the credentials in the variables.",
+  );
 }

@@ -1,6 +1,6 @@
 /** `KevaError`, the only error that the client throws. */
 
-import { parseRemoteReason } from "../base/mod.ts";
+import { parseRemoteReason, printedKey } from "../base/mod.ts";
 
 /** Whether a failed request may have changed anything: `none` means certainly not. */
 export type Effect = "none" | "unknown";
@@ -142,6 +142,19 @@ async function problemOf(response: Response): Promise<Record<string, unknown> | 
   } catch {
     return null;
   }
+}
+
+/** As `onPartial`, for a result that would be wrong without the keys that the caller may not see. */
+export function refusePartial(prefix: Uint8Array): () => never {
+  return () => {
+    throw new KevaError({
+      code: "forbidden",
+      status: 403,
+      effect: "none",
+      message: `you may see only some of the keys under ${printedKey(prefix)}`,
+      next: 'Allow all of them with "keva policy add", or use a longer prefix.',
+    });
+  };
 }
 
 export function invalidArgument(message: string, next: string): KevaError {

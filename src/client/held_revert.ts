@@ -185,7 +185,8 @@ export class HeldRevert {
       // The longest values fit only into a request of their own, without base64.
       if (part.length === 1 && step.op === "put") {
         const check = first.revision === undefined ? {} : { ifRevision: first.revision };
-        return (await client.put(step.key, step.value, { ...step, ...check, ...call })).revision;
+        const { op: _, key, value, ...about } = step;
+        return (await client.put(key, value, { ...about, ...check, ...call })).revision;
       }
       const checked = part.filter(({ revision }) => revision !== undefined);
       const checks = checked.map((

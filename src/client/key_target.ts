@@ -25,7 +25,7 @@ export function keyTarget(key: Uint8Array): string {
 }
 
 export function bytesOf(data: Bytes): Uint8Array {
-  if (typeof data === "string") return utf8(data);
+  if (typeof data === "string") return utf8(wellFormed(data));
   if (data instanceof Uint8Array) return data;
   // JavaScript can pass anything, and under Jest a Buffer is no instance of our Uint8Array.
   const other: unknown = data;
@@ -41,6 +41,15 @@ export function bytesOf(data: Bytes): Uint8Array {
   );
 }
 
+/** Returns the text, or throws if UTF-8 would replace a part of it. */
+export function wellFormed(text: string): string {
+  if (text.isWellFormed()) return text;
+  throw invalidArgument(
+    "a key or value has half of a character (a lone surrogate)",
+    "Cut text only between characters, or give bytes.",
+  );
+}
+
 export function isBinary(value: unknown): boolean {
   return ArrayBuffer.isView(value) || typeNameOf(value) === "ArrayBuffer";
 }
@@ -52,7 +61,7 @@ export function typeNameOf(value: unknown): string {
 /** A query parameter: text as `name`, and bytes as `name64` in base64url. */
 export function bytesParameter(name: string, bytes: Bytes | undefined): Record<string, string> {
   if (bytes === undefined) return {};
-  if (typeof bytes === "string") return { [name]: encodeURIComponent(bytes) };
+  if (typeof bytes === "string") return { [name]: encodeURIComponent(wellFormed(bytes)) };
   const base64url = base64(bytesOf(bytes)).replaceAll("+", "-").replaceAll("/", "_").replaceAll(
     "=",
     "",

@@ -7,7 +7,7 @@
 import { asFolder, fromUtf8, isLockKey, NameTree, printedKey, unlessAborted } from "../base/mod.ts";
 import { notify, warnOnConsole } from "./callbacks.ts";
 import { pause } from "./deadline.ts";
-import { invalidArgument, KevaError } from "./error.ts";
+import { invalidArgument, KevaError, refusePartial } from "./error.ts";
 import { frozen, snapshotOf } from "./live_snapshots.ts";
 import { checkSchema, isSameOutput, validate } from "./schema.ts";
 import {
@@ -16,14 +16,11 @@ import {
   followTransactions,
   type KeyChange,
 } from "./transactions.ts";
-import type { CallOptions, KeyCalls, Listed, ListOptions, Live, LiveOptions } from "./types.ts";
+import type { KeyCalls, Live, LiveOptions } from "./types.ts";
 import { settingOf } from "./values.ts";
 import { typeNameOf } from "./key_target.ts";
 
-type Client = FollowingClient & KeyCalls & {
-  list(options: ListOptions): AsyncGenerator<Listed, void, void>;
-  mayWatch(prefix: Uint8Array, options: CallOptions): Promise<boolean>;
-};
+type Client = FollowingClient & KeyCalls;
 type Options<T> = LiveOptions<T> & {
   readonly name: Uint8Array;
   readonly isKey: boolean;
@@ -85,7 +82,9 @@ export class LiveValue<T> implements Live<T> {
   /** It also goes on after a refusal, because the token in a file may be replaced. */
   async #follow(): Promise<void> {
     const [{ signal }, { isKey, timeoutMs }] = [this.#ended, this.#options];
-    const keys = isKey ? { key: this.#prefix } : { prefix: this.#prefix };
+    const keys = isKey
+      ? { key: this.#prefix }
+      : { prefix: this.#prefix, onPartial: refusePartial(this.#prefix) };
     const onInterrupted = (error: unknown) => this.#outage = this.#fail(error, this.#outage);
     for (; !signal.aborted; await pause(RETRY_MS, signal)) {
       try {
@@ -99,7 +98,7 @@ export class LiveValue<T> implements Live<T> {
 
   async #apply({ revision, isAll, changes }: Batch): Promise<void> {
     if (isAll) {
-      if (changes.length === 0) await this.#checkEmpty(revision);
+      if (changes.length === 0) await this.#checkFolder();
       this.#tree = new NameTree(isEmptyObject);
       this.#broken.clear();
     }
@@ -156,24 +155,9 @@ export class LiveValue<T> implements Live<T> {
       : input;
   }
 
-  /** A node hides the keys that may not be watched, so no keys can mean a missing permission. */
-  async #checkEmpty(revision: number): Promise<void> {
+  /** An empty folder at the start may be a key that was meant. */
+  async #checkFolder(): Promise<void> {
     const [{ name }, { signal }] = [this.#options, this.#ended];
-    const [client, prefix] = [this.#client, this.#prefix];
-    const own = prefix.length > 0 ? await client.get(prefix, { signal }) : null;
-    // An older node cannot tell permissions, but a key that the watch has left out shows the lack.
-    const item = this.#options.isKey
-      ? own
-      : (await client.list({ prefix, limit: 1, signal }).next()).value;
-    if ((item && item.revision <= revision) || !await client.mayWatch(prefix, { signal })) {
-      throw new KevaError({
-        code: "forbidden",
-        status: 403,
-        effect: "none",
-        message: `you may read ${printedKey(this.#prefix)}, but not watch it`,
-        next: 'Allow the action watch with "keva policy add".',
-      });
-    }
     if (!this.#starting || name === this.#prefix) return;
     if (await this.#client.get(name, { signal }).catch(() => null) === null) return;
     throw invalidArgument(

@@ -9,9 +9,10 @@
 
 import { bytesEqual, concat, printedKey, utf8 } from "../base/mod.ts";
 import { Deadline, pause, TIMER_MS_MAX } from "./deadline.ts";
-import { KevaError } from "./error.ts";
+import { KevaError, refusePartial } from "./error.ts";
 import { Interruption } from "./interruption.ts";
 import { LeaseKeeper, leaseLostError, type LeaseRenewer, Stopwatch } from "./kept_lease.ts";
+import { CALL, checked } from "./options.ts";
 import type {
   Bytes,
   CallOptions,
@@ -27,6 +28,7 @@ import type {
   PutAnswer,
   PutOptions,
 } from "./types.ts";
+import { bodyOf } from "./values.ts";
 import {
   ignoreTransientError,
   isTransient,
@@ -128,6 +130,8 @@ class Contender implements Lock {
   }
 
   async setValue(value: Bytes, options: CallOptions = {}): Promise<void> {
+    options = checked(options, CALL);
+    bodyOf(value);
     const item = await this.#client.get(this.key, { ...options, versions: true });
     if (!this.#isOwn(item)) this.#keyLost();
     if (item === null || !this.isHeld()) throw this.signal.reason;
@@ -136,6 +140,7 @@ class Contender implements Lock {
   }
 
   async release(options: CallOptions = {}): Promise<void> {
+    options = checked(options, CALL);
     await Promise.all([this.#keeper.stop(), this.#keyWatch]);
     await this.#client.revokeLease(this.lease, options);
   }
@@ -180,7 +185,8 @@ class Contender implements Lock {
    */
   async #ahead(options: CallOptions): Promise<Listed | null> {
     let [ahead, isListed]: [Listed | null, boolean] = [null, false];
-    const queue = this.#client.list({ ...options, prefix: this.#prefix, versions: true });
+    const [prefix, onPartial] = [this.#prefix, refusePartial(this.#prefix)];
+    const queue = this.#client.list({ ...options, prefix, onPartial, versions: true });
     for await (const item of queue) {
       if (bytesEqual(item.key, this.key)) isListed = this.#isOwn(item);
       const created = createdAt(item);
@@ -189,7 +195,7 @@ class Contender implements Lock {
       }
     }
     if (!isListed) {
-      // Our key is deleted, or we may not read it. In the second case this read throws the reason.
+      // Our key is deleted, or a node before 0.5.0 hides it. Then this read throws the reason.
       await this.#client.get(this.key, options);
       this.#keyLost();
     }
@@ -225,8 +231,11 @@ export async function holder(
   options: CallOptions,
 ): Promise<Holder | null> {
   let first: Listed | undefined;
-  const queue = { prefix: prefixOf(name), values: true, versions: true, revision: "now" } as const;
-  for await (const item of client.list({ ...options, ...queue })) {
+  const prefix = prefixOf(name);
+  const queue = { prefix, values: true, versions: true, revision: "now" } as const;
+  for await (
+    const item of client.list({ ...options, ...queue, onPartial: refusePartial(prefix) })
+  ) {
     if (first === undefined || createdAt(item) < createdAt(first)) first = item;
   }
   if (first === undefined) return null;

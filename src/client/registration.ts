@@ -5,6 +5,7 @@ import { notify, warnOnConsole } from "./callbacks.ts";
 import { pause } from "./deadline.ts";
 import { invalidArgument, isLockedOut, KevaError } from "./error.ts";
 import type { LeaseRenewer } from "./kept_lease.ts";
+import { CALL, checked } from "./options.ts";
 import type {
   Bytes,
   CallOptions,
@@ -72,6 +73,7 @@ export class KeptKey implements Registration {
   }
 
   async setValue(value: Bytes | object, call: CallOptions = {}): Promise<void> {
+    call = checked(call, CALL);
     // A value that cannot be sent must fail here, and not at each renewal.
     bodyOf(value as Bytes);
     // An aborted call fails by itself, and must not replace the value of a waiting one.
@@ -145,12 +147,12 @@ export class KeptKey implements Registration {
   async #keep(): Promise<void> {
     const { signal } = this.#ended;
     const intervalMs = Math.min(this.#ttlMs / RENEWALS_PER_TTL, INTERVAL_MS_MAX);
-    for (let hasFailed = false, renewedAtMs = performance.now();;) {
+    for (let failure: KevaError | undefined, renewedAtMs = performance.now();;) {
       await pause(intervalMs, signal);
       try {
         await this.#renew({ signal, timeoutMs: Math.ceil(2 * intervalMs) });
-        if (hasFailed) this.#restored("is renewed again");
-        [hasFailed, renewedAtMs, this.#refusals] = [false, performance.now(), 0];
+        if (failure) this.#restored("is renewed again");
+        [failure, renewedAtMs, this.#refusals] = [undefined, performance.now(), 0];
       } catch (error) {
         if (signal.aborted) return;
         // A single TLS failure at the end of an outage says nothing about the certificates.
@@ -158,10 +160,11 @@ export class KeptKey implements Registration {
         if (this.#refusals > 1 && performance.now() >= renewedAtMs + this.#ttlMs) {
           this.#lockedOut.abort(error);
         }
-        if (!hasFailed) {
-          this.#report(error as KevaError, `${printedKey(this.#options.key)} may expire: `);
-        }
-        hasFailed = true;
+        // An outage is reported once, but must not hide a refusal that follows it.
+        const { isTemporary, code } = error as KevaError;
+        if (failure && (isTemporary || code === failure.code)) continue;
+        failure = error as KevaError;
+        this.#report(failure, `${printedKey(this.#options.key)} may expire: `);
       }
     }
   }

@@ -6,6 +6,7 @@ import type {
   HistoryOptions,
   InterruptionOptions,
   KeySelection,
+  PartialOptions,
   PastChange,
   WatchEvent,
 } from "./types.ts";
@@ -25,7 +26,7 @@ export type FollowingClient = WatchClient & {
   history(options: HistoryOptions): AsyncIterable<PastChange>;
 };
 
-type Options = KeySelection & InterruptionOptions & {
+type Options = KeySelection & InterruptionOptions & PartialOptions & {
   readonly signal: AbortSignal;
   readonly timeoutMs?: number;
 };
@@ -68,7 +69,7 @@ export async function* followTransactions(
 /** True if the history shows that `changes` are a whole transaction before `next` has come. */
 async function endsUnmarked(
   client: FollowingClient,
-  { changes, next, ...options }: Options & {
+  { changes, next, onInterrupted: _, ...options }: Options & {
     changes: readonly KeyChange[];
     next: Promise<unknown>;
   },

@@ -8,7 +8,8 @@ import type {
   TransactionResult,
   TransactionStep,
 } from "./types.ts";
-import { bytesOf, isBinary } from "./key_target.ts";
+import { checkLimits } from "./arguments.ts";
+import { bytesOf, isBinary, wellFormed } from "./key_target.ts";
 
 export const TXN_ROUTE = "/v1/storage/txn";
 
@@ -39,13 +40,23 @@ export function parseTransactionAnswer(json: Record<string, unknown>): Transacti
  */
 function encoded(operation: TransactionCheck | TransactionStep): Record<string, unknown> {
   const fields: Record<string, unknown> = {};
-  for (const [name, value] of Object.entries(operation)) {
+  for (const [name, value] of Object.entries(withCheckedRange(operation))) {
+    if (typeof value === "string") wellFormed(value);
     if (isBinary(value)) fields[`${name}Base64`] = base64(bytesOf(value as Uint8Array));
     else if (name === "ttlMs" && value !== undefined) {
       fields["ttl"] = Math.round(Number(value)) / 1000;
     } else fields[name] = typeof value === "bigint" ? String(value) : value;
   }
   return fields;
+}
+
+/** A limit that is empty or undefined would widen the range, unless a prefix bounds it. */
+function withCheckedRange(operation: TransactionCheck | TransactionStep): object {
+  if (!("op" in operation) || operation.op !== "delete-range") return operation;
+  const { all, ...step } = operation;
+  const given = (["prefix", "start", "end"] as const).filter((name) => name in step);
+  if (!step.prefix?.length) checkLimits(given.map((name) => step[name]), all);
+  return step;
 }
 
 function resultOf(result: Record<string, unknown>): TransactionResult {

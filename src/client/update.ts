@@ -63,9 +63,7 @@ export class Updater {
       signal,
     );
     const { lease, expiresMs, revision: ifRevision = 0 } = item ?? {};
-    const hasOwnEnd = ["ttl", "ttlMs", "expiresMs", "lease"].some((name) =>
-      Reflect.get(options, name) !== undefined
-    );
+    const hasOwnEnd = options.ttlMs !== undefined;
     const lifetime = !hasOwnEnd &&
       (lease !== undefined ? { lease } : expiresMs !== undefined && { expiresMs });
     try {

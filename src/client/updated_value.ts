@@ -1,11 +1,9 @@
 /** Gives the value of a key to the function of an update, and stores its result with the same meaning. */
 
 import { isJsonType, isRoundedInteger, jsonFault, meansString, printedKey } from "../base/mod.ts";
-import { isBinary } from "./key_target.ts";
 import type { Bytes, Item } from "./types.ts";
 import {
   invalidValue,
-  isJsonData,
   JSON_TYPE,
   jsonOf,
   jsonText,
@@ -34,7 +32,7 @@ export async function updatedValue<T>(
 ): Promise<{ value: T; body: Bytes; contentType: string }> {
   const old = item && decode({ ...item, key });
   const value = await change(old?.value as T);
-  checkResult(key, value);
+  jsonText(value, `the result of the update of ${printedKey(key)}`);
   if (old) await checkReading(old, change, value);
   const wasData = old?.kind === "typed" && typeof old.value !== "string" && old.value !== null;
   if (wasData && typeof value === "string" && !jsonFault(value)) {
@@ -111,19 +109,4 @@ async function checkReading<T>(
     } may be a string or a ${typeof value}, and the update differs for them, so nothing was stored`,
     `Return a ${typeof value}, or use get and put with ifRevision.`,
   );
-}
-
-/** JSON would silently store null for NaN, and an empty object for a Map. */
-function checkResult(key: Uint8Array, result: unknown): void {
-  JSON.stringify(result, (name, value) => {
-    const isLost = typeof value === "number"
-      ? !Number.isFinite(value)
-      : typeof value === "bigint" || !isJsonData(value) || isBinary(value);
-    if (!isLost && result !== undefined) return value;
-    const what = `${isBinary(value) ? "bytes" : value}${name && ` for ${name}`}`;
-    throw notJson(
-      `the update of ${printedKey(key)} returned ${what}, so nothing was stored`,
-      "Return the new value as JSON data.",
-    );
-  });
 }

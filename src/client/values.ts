@@ -4,7 +4,6 @@ import { fromUtf8, parseTypedValue, printedKey } from "../base/mod.ts";
 import { invalidArgument, KevaError } from "./error.ts";
 import { bytesOf, isBinary, typeNameOf } from "./key_target.ts";
 import type { Bytes, KeyReader, ValueReader } from "./types.ts";
-import { warnOnce } from "./callbacks.ts";
 
 export const JSON_TYPE = "application/json";
 const BYTES_TYPE = "application/octet-stream";
@@ -83,48 +82,44 @@ export function settingOf(item: Required<Stored>): unknown {
   }
 }
 
-export function jsonText(value: unknown): string {
-  if (!isJsonData(value)) {
-    warnOnce(`a ${typeNameOf(value)} is stored as {}; give a plain object or array`);
-  }
-  const text = JSON.stringify(value) as string | undefined;
-  if (text !== undefined) return text;
-  throw notJson("this value cannot be converted to JSON", "Store null, or delete the key.");
+/** Throws for data that JSON would turn into something else, such as a Date, a Map or NaN. */
+export function jsonText(data: unknown, what = "the value"): string {
+  return JSON.stringify(data, function (this: Record<string, unknown>, name, converted) {
+    const fault = jsonFaultOf(this[name]) ?? jsonFaultOf(converted, { isConverted: true });
+    if (fault === undefined) return converted;
+    throw notJson(
+      `${what} ${name === "" ? `is ${fault}` : `has ${fault} for ${name}`}, so nothing was stored`,
+      "Use only objects, arrays, strings, finite numbers, booleans and null.",
+    );
+  });
 }
 
-/** False for values that `JSON.stringify` would silently turn into an empty object. */
-export function isJsonData(value: unknown): boolean {
-  return !["Promise", "Map", "Set"].includes(typeNameOf(value)) || "toJSON" in (value as object);
+function jsonFaultOf(value: unknown, { isConverted = false } = {}): string | undefined {
+  if (typeof value === "string" || typeof value === "boolean" || value === null) return undefined;
+  if (typeof value === "number") return Number.isFinite(value) ? undefined : String(value);
+  if (value === undefined) return "undefined";
+  if (Array.isArray(value)) return undefined;
+  const type = typeNameOf(value);
+  if (type !== "Object") return isBinary(value) ? "bytes" : `a ${type}`;
+  // An instance whose fields are all private would become {}. Jest has its own Object.prototype.
+  const isInstance =
+    Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype) !== null;
+  return isConverted && isInstance && Object.keys(value).length === 0
+    ? "an object without public fields"
+    : undefined;
 }
 
 /** The body and the default content type of a put. From JavaScript, the value may be of any type. */
 export function bodyOf(value: unknown): { body: Uint8Array; contentType: string } {
-  const type = typeNameOf(value);
   if (typeof value === "string") return { body: bytesOf(value), contentType: TEXT_TYPE };
   if (isBinary(value)) return { body: bytesOf(value as Bytes), contentType: BYTES_TYPE };
-  const isPlain = type === "Object" &&
-    (typeof (value as object).toString !== "function" || String(value) === "[object Object]");
-  if (isPlain || ["Array", "Number", "Boolean"].includes(type)) {
-    const text = type === "Number" ? String(value) : jsonText(value);
-    return {
-      body: bytesOf(text),
-      contentType: type === "Number" && !Number.isFinite(value) ? TEXT_TYPE : JSON_TYPE,
-    };
-  }
-  if (value === undefined) {
-    warnOnce('a put without a value stores an empty one; write "" if that is meant');
-  }
-  if (
-    typeof value === "function" || typeof value === "symbol" ||
-    !isJsonData(value)
-  ) {
+  if (value === undefined || value === null) {
     throw invalidArgument(
-      `a value of the type ${type} cannot be stored`,
-      "Give text, bytes or JSON data.",
+      `the value is ${value}, so nothing was stored`,
+      'For an empty value, write "". To remove the key, use delete.',
     );
   }
-  // `fetch` knows what to send for a Blob, a URL or a bigint.
-  return { body: value as Uint8Array, contentType: BYTES_TYPE };
+  return { body: bytesOf(jsonText(value)), contentType: JSON_TYPE };
 }
 
 export function invalidValue(message: string, next: string, cause?: unknown): KevaError {

@@ -72,6 +72,6 @@ export async function ignoreTransientError<T>(read: Promise<T>): Promise<T | und
  */
 export function isTransient(error: unknown): boolean {
   if (!(error instanceof KevaError)) return false;
-  const { status, code, isTemporary } = error;
-  return status === undefined || status >= 500 || isTemporary || code === "revisionCompacted";
+  const { code, isTemporary } = error;
+  return isTemporary || ["tlsFailed", "aborted", "revisionCompacted"].includes(code);
 }

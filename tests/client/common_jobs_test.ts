@@ -53,7 +53,7 @@ test("an update keeps type and lifetime, and stores nothing doubtful", async (ke
     before?.expiresMs,
   ]);
   await keva.put("version", "1.10");
-  await keva.update("version", (same) => same, { timeoutMs: Infinity, ...{ ttl: 600 } });
+  await keva.update("version", (same) => same, { timeoutMs: Infinity, ttlMs: 600_000 });
   assert.equal((await keva.get("version"))?.text(), "1.10");
   assert.equal(await keva.update("version", (n) => n + 1), 2.1);
   assert.ok((await keva.get("version"))?.expiresMs);
@@ -122,7 +122,7 @@ test("wrong arguments do what was meant, or throw", async (typed) => {
   // deno-lint-ignore no-explicit-any
   const keva: any = typed;
   for (const value of [{ pool: 20 }, [1], 5, false]) {
-    await keva.put("a", value, { ttl: 600 });
+    await keva.put("a", value, { ttlMs: 600_000 });
     assert.deepEqual((await keva.get("a")).json(), value);
   }
   await keva.txn({ then: [{ op: "put", key: "b", value: "", ttlMs: 600_000 }] });
@@ -138,7 +138,6 @@ test("wrong arguments do what was meant, or throw", async (typed) => {
   await keva.put("bom", "\ufeff1", { contentType: "application/json" });
   assert.equal((await keva.live({ key: "bom" })).value, 1);
   const wrong = [
-    ["put", "a", NEVER],
     ["get", ["users", "ann"]],
     ["delete", { prefix: "a" }],
     ["list", { key: "a" }],
@@ -183,16 +182,10 @@ test("connect takes what its options lack from the variables", async (keva, clus
   assert.ok(hosts.has("localhost:7"));
 });
 
-test("programs can add fields of their own to items and to options", async (keva) => {
+test("programs can add fields of their own to items", async (keva) => {
   await keva.put("a", "b");
-  const [item] = await Array.fromAsync(keva.list({ limit: 1, ...{ direction: "up" } }));
+  const [item] = await Array.fromAsync(keva.list({ limit: 1 }));
   assert.match(JSON.stringify(Object.assign(item!, { text: "mine" })), /"text":"mine"/);
-});
-
-test("a put without a value, or of a Map as JSON, stores what the releases did", async (keva) => {
-  await keva.put("a", undefined as never);
-  await keva.putJson("b", new Map());
-  assert.deepEqual(await Array.fromAsync(keva.list(""), (one) => one.text()), ["", "{}"]);
 });
 
 test("an update stores a new word without quotes, and each value keeps its meaning", async (keva) => {
@@ -208,9 +201,6 @@ test("an update stores a new word without quotes, and each value keeps its meani
     "5",
     "[1]",
   ]);
-  await assert.rejects(keva.update("p/a", () => 1, { timeoutMs: 20_000, ...{ lease: "1" } }), {
-    code: "leaseMissing",
-  });
   assert.deepEqual([(await keva.getJson("p/a"))?.value, (await keva.get("p/b"))?.json()], [
     "fast",
     "5",

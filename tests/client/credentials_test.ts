@@ -54,7 +54,7 @@ Deno.test("KevaClient names a file that it cannot use, and refuses rival options
 
 Deno.test("KevaClient.ready() waits for a node that lags, but not for a wrong token", async () => {
   const ready = (waitMs: number, ...steps: Step[]) =>
-    new KevaClient({ endpoints: ["http://h"], ...fakeCluster(...steps), discover: false })
+    new KevaClient({ endpoints: ["http://h"], fetch: fakeCluster(...steps).fetch, discover: false })
       .ready({ waitMs });
   const lagging = problem(401, { ...TOKEN_UNKNOWN_ON_STALE_NODE });
   await ready(Infinity, "refused", fine(), lagging, fine(), fine());

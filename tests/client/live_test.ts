@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { z } from "zod";
 import { NameTree } from "../../src/base/mod.ts";
 import { snapshotOf } from "../../src/client/live_snapshots.ts";
-import { type Fetch, KevaClient, type TestCluster, type WatchOptions } from "../../src/mod.ts";
+import { type Fetch, KevaClient, type TestCluster } from "../../src/mod.ts";
 import { withCluster } from "../cli/machines.ts";
 import { until } from "../support/wait.ts";
 import { withLimits } from "../support/with_limits.ts";
@@ -183,24 +183,3 @@ Deno.test("a change in a folder of 100,000 names reads only the changed ones", (
   );
   assert.throws(() => after["k1"] = 5, TypeError);
 });
-
-Deno.test("on an older node, a live object is empty only if there are no keys", () =>
-  withCluster(async (cluster) => {
-    const problem = { code: "routeUnknown", reason: "routeUnknown", effect: "none" };
-    const headers = { "content-type": "application/problem+json" };
-    await using keva = clientOf(
-      cluster,
-      async ({ url }, send) =>
-        url.endsWith("/policy/own")
-          ? Response.json(problem, { status: 404, headers })
-          : await send(),
-    );
-    assert.deepEqual((await keva.live("s/")).value, {});
-    // A watch of another prefix has no items, like one for which the permission is missing.
-    await keva.put("hidden/a", "1");
-    const watch = keva.watch.bind(keva);
-    keva.watch = (options) =>
-      watch({ initial: true, signal: (options as WatchOptions).signal!, prefix: "none/" });
-    await assert.rejects(keva.live("hidden/"), { code: "forbidden" });
-    await assert.rejects(keva.live({ key: "hidden/a" }), { code: "forbidden" });
-  }));

@@ -163,7 +163,9 @@ async function deleteRange(
   range: { readonly prefix: Uint8Array; readonly end?: Uint8Array },
   asJob?: string,
 ): Promise<Deletion> {
-  const { results, revision } = await keva.txn({ then: [{ op: "delete-range", ...range }] }, {
+  const { results, revision } = await keva.txn({
+    then: [{ op: "delete-range", ...range, all: true }],
+  }, {
     asJob,
   });
   const [result] = results;

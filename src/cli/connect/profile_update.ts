@@ -14,6 +14,7 @@ import {
   unlessAborted,
 } from "../../base/mod.ts";
 import {
+  type CallOptions,
   type Endpoint,
   type Fetch,
   isExposed,
@@ -97,7 +98,7 @@ export async function reachesMembers(
   profile: Profile,
   options: ProfileUpdateOptions,
 ): Promise<boolean> {
-  const { endpoints } = await clientOf(profile, options.fetch).endpoints(options);
+  const { endpoints } = await clientOf(profile, options.fetch).endpoints(callOf(options));
   const ending = new AbortController();
   const probes = memberUrls(endpoints, profile.endpoints[0] ?? "").filter(isAllowedFor(profile))
     .map((url) =>
@@ -159,7 +160,7 @@ async function newEndpoints(
     reached = profile.endpoints.find((url) => String(input).startsWith(`${url}/`)) ?? reached;
     return response;
   };
-  const answer = await clientOf(profile, noting).endpoints(options);
+  const answer = await clientOf(profile, noting).endpoints(callOf(options));
   const members = memberUrls(Array.isArray(answer.endpoints) ? answer.endpoints : [], reached)
     .filter(isAllowedFor(profile));
   if (members.length === 0) return {};
@@ -190,7 +191,9 @@ async function newAuthority(
   options: ProfileUpdateOptions,
 ): Promise<Partial<Profile>> {
   if (profile.authority === "" || profile.isExternal) return {};
-  const { certificates, origin } = await clientOf(profile, options.fetch).authority(options);
+  const { certificates, origin } = await clientOf(profile, options.fetch).authority(
+    callOf(options),
+  );
   const all = derCertificatesIn(String(certificates));
   const [newest] = all;
   if (newest === undefined) return {};
@@ -200,6 +203,10 @@ async function newAuthority(
   const isBehind = at > 0 || (at === 0 && !isCertificateSubset(authority, profile.authority));
   // The origin (cluster id) is updated too, since a restore at the same addresses changes it.
   return isBehind ? {} : { authority, ...typeof origin === "string" && { origin } };
+}
+
+function callOf({ timeoutMs, signal }: ProfileUpdateOptions): CallOptions {
+  return { timeoutMs, ...signal && { signal } };
 }
 
 function clientOf({ endpoints, token }: Profile, send: Fetch): KevaClient {

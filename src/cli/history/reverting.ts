@@ -62,7 +62,8 @@ export async function revertFromHistory(
   const { client, target, conflicts, held, dryRun } = how;
   // The node may have the item of a single key at a revision from before its history.
   const since = target.key && typeof to === "number" ? to : await client.revision({ at: to });
-  const span = { ...target, since, until: await client.revision({ at: from }), job, conflicts };
+  const { flags: _, ...keys } = target;
+  const span = { ...keys, since, until: await client.revision({ at: from }), job, conflicts };
   const preview = newPreview(how);
   for await (const one of differences(how, span)) {
     if (await preview.add(one) && !dryRun) await held.add(one);
@@ -73,7 +74,7 @@ export async function revertFromHistory(
   if (preview.count > limits.revertKeysMax) return await writeHeld(shown);
   await ask(shown, { inParts: false });
   // Only the node knows whether long values fit into one transaction.
-  const done = await write(shown, (options) => client.revert({ ...span, ...options }), {
+  const done = await write(shown, (options) => client.revert({ ...span, ...options, all: true }), {
     isAtomic: true,
   });
   if (done === null) return await writeHeld(shown);

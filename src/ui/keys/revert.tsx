@@ -63,7 +63,12 @@ export function Revert({ reader, route, prefix, onWrite, onClose }: Props): VNod
     addEventListener("beforeunload", askToStay);
     onProgress(0);
     try {
-      const answer = await reader.client.revert({ ...plan.request, inParts, onProgress });
+      const answer = await reader.client.revert({
+        ...plan.request,
+        all: true,
+        inParts,
+        onProgress,
+      });
       setState({ done: { ...answer, job: plan.request.asJob } });
     } catch (thrown) {
       const error = asKevaError(thrown);

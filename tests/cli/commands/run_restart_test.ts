@@ -110,7 +110,6 @@ function fakeEnvironment(itemsAt: (revision: number) => Record<string, string>, 
   const state = { revision: 1, watchedFrom: 0 };
   const client = {
     revision: () => state.revision,
-    mayWatch: () => Promise.resolve(true),
     list: ({ prefix, revision }: { prefix: Uint8Array; revision: number }) =>
       Object.entries(itemsAt(revision))
         .map(([key, value]) => ({ key: utf8(key), value: utf8(value), revision }))

@@ -1,0 +1,91 @@
+/**
+ * The options that each method knows. Any other is refused, because to ignore `nx` or `ttl` would lose
+ * a condition or a lifetime. The type checker keeps the lists complete.
+ */
+
+import { invalidArgument } from "./error.ts";
+import { typeNameOf } from "./key_target.ts";
+import type * as types from "./types.ts";
+
+export type Names<T> = { readonly [Name in T extends unknown ? keyof T : never]: true };
+
+/** Marks checked options. A copy has it too, so one method can hand its options on to another. */
+const CHECKED = Symbol("checked");
+
+/** Returns the options, or throws if there is an unknown one. One that is undefined counts as absent. */
+export function checked<T extends object>(options: T, known: NoInfer<Names<T>>): T {
+  const type = typeNameOf(options);
+  if (type !== "Object") {
+    throw invalidArgument(`the options cannot be of the type ${type}`, adviceFor(known));
+  }
+  if (CHECKED in options) return options;
+  for (const name in options) {
+    if (Object.hasOwn(known, name) || options[name] === undefined) continue;
+    throw invalidArgument(`there is no option ${name} here`, adviceFor(known));
+  }
+  // An instance of a class may have options as getters, which a spread would drop.
+  const copy: Record<PropertyKey, unknown> = { [CHECKED]: true };
+  for (const name in known) if (name in options) copy[name] = options[name as keyof T];
+  return copy as T;
+}
+
+function adviceFor(known: object): string {
+  return `Give an object with some of these: ${Object.keys(known).sort().join(", ")}.`;
+}
+
+export function names<const Name extends string>(...all: Name[]): Record<Name, true> {
+  return Object.fromEntries(all.map((name) => [name, true])) as Record<Name, true>;
+}
+
+const TIMING = names("timeoutMs", "signal");
+const KEYS = names("key", "prefix");
+const SPAN = names("since", "until", "job");
+
+export const CALL: Names<types.CallOptions> = { ...TIMING, ...names("asJob") };
+export const READY = names("onInterrupted", "waitMs", "signal");
+export const FOLLOW = { ...CALL, ...names("onInterrupted") };
+export const GET = { ...CALL, ...names("consistency", "revision", "versions") };
+export const REVISION = { ...CALL, ...names("at", "consistency") };
+export const TRANSACTION = { ...CALL, ...names("idempotencyKey") };
+export const WRITE = { ...TRANSACTION, ...names("ifRevision") };
+export const PUT_JSON = { ...WRITE, ...names("ttlMs", "expiresMs", "lease") };
+export const PUT = { ...PUT_JSON, ...names("contentType") };
+export const UPDATE = { ...CALL, ...names("ttlMs") };
+export const LIST = {
+  ...GET,
+  ...names("prefix", "start", "end", "after", "reverse", "values", "limit", "pageItems"),
+  ...names("delimiter", "onPartial"),
+};
+const PAST = { ...CALL, ...KEYS, ...names("values", "consistency", "onPartial") };
+export const HISTORY = { ...PAST, ...names("since", "limit") };
+export const ROOM = { ...CALL, ...names("prefix") };
+export const REVERT = {
+  ...{ ...CALL, ...KEYS, ...SPAN },
+  ...names("all", "inParts", "leased", "conflicts", "onProgress"),
+};
+/** A diff is the preview of a revert, so one object may serve both. */
+export const DIFF = { ...PAST, ...REVERT };
+export const WATCH = {
+  ...{ ...TIMING, ...KEYS },
+  ...names("transactions", "initial", "from", "after", "consistency", "onInterrupted", "onPartial"),
+};
+export const LIVE = { ...TIMING, ...KEYS, ...names("schema", "onChange", "onError") };
+export const REGISTER = { ...TIMING, ...names("ttlMs", "onError", "onRestored") };
+export const GRANT = { ...TRANSACTION, ...names("id") };
+export const KEEP = { ...CALL, ...names("noticeMs", "onRenewed") };
+export const LEASE = { ...CALL, ...names("keys") };
+export const LEASES = { ...CALL, ...names("owner") };
+export const ELECT = {
+  ...TIMING,
+  ...names("noticeMs", "onRenewed", "onInterrupted", "ttlMs", "waitMs", "onWait"),
+};
+export const LOCK = { ...ELECT, ...names("value") };
+export const TOKEN = { ...CALL, ...names("prefixes", "readOnly", "quotaBytes", "lifetimeMs") };
+export const INVITE = { ...CALL, ...names("roles", "ttlMs", "lifetimeMs") };
+export const POLICY = { ...CALL, ...names("keepAdmin") };
+export const FINISH_ROTATION = { ...CALL, ...names("force") };
+export const ISSUE = { ...CALL, ...names("ttlMs") };
+export const CLIENT = {
+  ...names("endpoints", "timeoutMs", "token", "fetch", "credentials", "onNarrowerToken"),
+  ...names("discover", "tokenFile", "caFile", "certFile", "keyFile"),
+};

@@ -1,0 +1,106 @@
+/** The client refuses a slip before it sends anything. */
+
+// deno-lint-ignore-file no-explicit-any -- These are the calls of a program in JavaScript.
+
+import assert from "node:assert/strict";
+import { connect, KevaClient } from "../../src/client/mod.ts";
+import { done, fakeCluster } from "./fake_cluster.ts";
+
+async function assertRefused(call: (keva: any) => unknown, expected: RegExp, what = `${call}`) {
+  const { fetch, calls } = fakeCluster();
+  const keva = new KevaClient({ endpoints: ["h"], fetch, discover: false, timeoutMs: 50 });
+  const run = async () => await call(keva);
+  await assert.rejects(run, { name: "KevaError", effect: "none", message: expected }, what);
+  assert.deepEqual(calls, [], what);
+}
+
+const work = () => 1;
+
+/** The arguments before the options, if they are not as many texts as the method's length says. */
+const ARGUMENTS: Record<string, unknown[]> = {
+  update: ["k", work],
+  withLock: ["k", work],
+  txn: [{}],
+  createToken: ["a", []],
+  testPolicy: [{}],
+  logIn: [{}],
+  ...Object.fromEntries(["history", "diff", "revert"].map((name) => [name, []])),
+};
+
+Deno.test("every method refuses an option that it does not know", async () => {
+  const without = ["constructor", "knownEndpoints", "confine", "close"];
+  const all = Object.getOwnPropertyNames(KevaClient.prototype);
+  for (const name of all.filter((name) => !without.includes(name))) {
+    const before = ARGUMENTS[name] ?? Array((KevaClient.prototype as any)[name].length).fill("a");
+    await assertRefused((keva) => keva[name](...before, { nx: true }), /no option nx/, name);
+  }
+  await assertRefused((keva) => keva.put("k", "v", { ttl: 5 }), /no option ttl/);
+  await assertRefused((keva) => keva.put("k", "v", 60), /type Number/);
+  await assertRefused((keva) => keva.delete("k", { prefix: true }), /no option prefix/);
+  await assertRefused((keva) => keva.update("k", work, { ifRevision: 1 }), /no option ifRevision/);
+  await assertRefused(() => new KevaClient({ endpoints: ["h"], ca: "" } as any), /no option ca/);
+  await assertRefused(() => connect({ endpoints: ["h"], tls: true } as any), /no option tls/);
+});
+
+Deno.test("a value that would be stored as something else is refused", async () => {
+  class Hidden {
+    #id = 1;
+    get id() {
+      return this.#id;
+    }
+  }
+  const noJson = [undefined, NaN, 1n, new Date(), new Map(), new Hidden(), work, Promise.resolve()];
+  for (const value of [...noJson, null, "\ud83d", { a: [new Set()] }]) {
+    for (const method of ["put", "register", "elect"]) {
+      await assertRefused((keva) => keva[method]("k", value), /stored|surrogate/, method);
+    }
+  }
+  for (const value of [...noJson, Uint8Array.of(1)]) {
+    await assertRefused((keva) => keva.putJson("k", value), /the value is/);
+    await assertRefused((keva) => keva.putJson("k", { a: { b: value } }), /has .* for b/);
+    const { fetch, calls } = fakeCluster(new Response(null, { status: 204 }));
+    const keva = new KevaClient({ endpoints: ["h"], fetch, discover: false });
+    await assert.rejects(keva.update("k", () => [value]), /update of k has/);
+    assert.equal(calls.length, 1);
+  }
+  await assertRefused((keva) => keva.delete("\udc00"), /surrogate/);
+  const then = [{ op: "put", key: "k", value: "\ud83d" }];
+  await assertRefused((keva) => keva.txn({ then }), /surrogate/);
+});
+
+Deno.test("an empty or missing prefix destroys nothing, unless all is set", async () => {
+  const ranges = [{ prefix: "" }, { start: "" }, { start: "a", end: undefined }];
+  for (const range of [...ranges, { prefix: new Uint8Array() }]) {
+    const steps = [{ op: "delete-range", ...range }];
+    await assertRefused((keva) => keva.txn({ then: steps }), /empty or missing/);
+    await assertRefused((keva) => keva.txn({ else: steps }), /empty or missing/);
+  }
+  for (const name of ["", undefined]) {
+    await assertRefused((keva) => keva.revert({ prefix: name, since: 1 }), /empty or missing/);
+    for (const method of ["revokeLeasesOf", "revokeLease", "revokeToken", "removeMember"]) {
+      await assertRefused((keva) => keva[method](name), /empty or missing/, method);
+    }
+  }
+  await assertRefused((keva) => keva.removeQuota(undefined), /type Undefined/);
+  const { fetch, calls } = fakeCluster(done({ revision: 1, results: [] }));
+  await new KevaClient({ endpoints: ["h"], fetch, discover: false })
+    .txn({ then: [{ op: "delete-range", prefix: "", all: true }] });
+  const { then } = JSON.parse(new TextDecoder().decode(calls[0]?.body as Uint8Array));
+  assert.deepEqual(then, [{ op: "delete-range", prefix: "" }]);
+});
+
+Deno.test("connect takes no other cluster or token for a missing one", async () => {
+  const { fetch, calls } = fakeCluster();
+  const rest = { fetch, waitMs: 0, discover: false };
+  await assert.rejects(connect({ ...rest, endpoints: undefined } as any), /undefined or empty/);
+  Deno.env.set("KEVA_ENDPOINTS", "");
+  Deno.env.set("KEVA_TOKEN", "of-admin");
+  try {
+    await assert.rejects(connect(rest), /KEVA_ENDPOINTS is empty/);
+    const options = { ...rest, endpoints: ["https://h"], token: undefined };
+    await assert.rejects(connect(options as any), /token is undefined/);
+  } finally {
+    for (const name of ["KEVA_ENDPOINTS", "KEVA_TOKEN"]) Deno.env.delete(name);
+  }
+  assert.deepEqual(calls, []);
+});
