@@ -17,6 +17,7 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/e2e/systemd_test.ts": 120,
   "tests/e2e/abuse_test.ts": 120,
   "tests/e2e/browser_test.ts": 110,
+  "tests/e2e/permissions_test.ts": 70,
   "tests/e2e/page_test.ts": 110,
   "tests/e2e/kill_test.ts": 100,
   "tests/e2e/release_test.ts": 100,

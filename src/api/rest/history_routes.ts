@@ -208,7 +208,7 @@ const revertRoute = jsonRoute({
   summary: "Undo the changes between two moments",
   description: "Gives the keys that differ between `since` and `until` their earlier items, in " +
     "one transaction. By default it fails if one has changed after `until`, unless to that " +
-    "item, so it can be repeated with the same revisions. It needs `key` or `prefix`, and the " +
+    "item, so it can be repeated with the same revisions. It needs `key`, `prefix` or `all`, and the " +
     "permissions to read and to write all such keys.",
   permission: "write",
   query: {
@@ -217,6 +217,7 @@ const revertRoute = jsonRoute({
     until: moment("The moment that the caller has seen, by default now"),
     job,
     ...afterKey,
+    all: flag("Revert all keys, if neither key nor prefix nor job is given."),
     in_parts: flag("If one transaction is not enough, write the first part, and return next64."),
     leased: flag("Also revert the keys that a diff shows as kept because they are leased."),
     conflicts: choice("What to do with keys that have changed after until.", CONFLICT_RULES),
@@ -246,8 +247,9 @@ const revertRoute = jsonRoute({
   ],
   async run({ service, caller, query, options }) {
     const { since, until, job, after, in_parts: inParts, leased, conflicts } = query;
-    if (query.key === undefined && query.prefix === undefined) {
-      return invalidParameter("key or prefix is missing; an empty prefix reverts all keys.");
+    const isLimited = query.key !== undefined || query.prefix?.length || job !== undefined;
+    if (!isLimited && !query.all) {
+      return invalidParameter("key or prefix is missing or empty; all=true reverts all keys.");
     }
     const keys = keysOf(query);
     if (!keys.ok) return keys;

@@ -60,6 +60,7 @@ const stepSchema = () =>
       startBase64: base64.optional(),
       end: z.string().optional(),
       endBase64: base64.optional(),
+      all: z.boolean().optional(),
     }),
     z.strictObject({ op: z.enum(["sum", "min", "max"]), ...key(), value: number() }),
     z.strictObject({ op: z.literal("append"), ...key(), ...value() }),
@@ -177,13 +178,14 @@ function lifetimeOf(
   return { lifetime: { lease: id } };
 }
 
-/** Decodes a `delete-range` step. Deleting every key takes an explicit empty prefix, for safety. */
+/** Decodes a `delete-range` step. An unset variable gives an empty text, so every key takes `all`. */
 function rangeOf(step: Fields): StepRequest {
   const prefix = optionalBytes(step, "prefix");
   const start = optionalBytes(step, "start");
   const end = optionalBytes(step, "end");
-  if (prefix === undefined && start === undefined && end === undefined) {
-    throw new InvalidField('prefix, start and end are missing; "prefix": "" would be every key.');
+  const given = [prefix, start, end].filter((one) => one !== undefined);
+  if (step["all"] !== true && (given.length === 0 || given.some(({ length }) => length === 0))) {
+    throw new InvalidField('its prefix or range is missing or empty; "all": true allows that.');
   }
   return { kind: "deleteRange", prefix: prefix ?? EMPTY, start, end };
 }

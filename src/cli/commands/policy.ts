@@ -36,7 +36,8 @@ Everything that no rule allows is refused, unless a node needs no credentials. T
 a node is always allowed to do everything: see "keva token create --help".`;
 
 const ADD_EPILOGUE = `
-The prefix of a rule that allows must end with a slash, so that app does not reach apple/.
+The prefix of a rule that allows must end with a slash, so that app does not reach apple/. For
+one key, add ", exact" to the rule.
 
 When the command has ended, all reachable nodes apply the rule. It lists the nodes that have not
 confirmed it.

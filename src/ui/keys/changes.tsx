@@ -9,7 +9,7 @@ import { keyTextWithin, parseKeyInput } from "../common/key_text.ts";
 import { Card, ErrorNotice } from "../common/parts.tsx";
 import { POLL_MS } from "../common/poll.ts";
 import { linkToKey, type Route } from "../common/route.ts";
-import { overlapsPrefix } from "../../client/mod.ts";
+import { coversPrefix, overlapsPrefix } from "../../client/mod.ts";
 import { ChangeFeed, type Entry } from "./feed.ts";
 import { placeOf } from "./folders.tsx";
 import type { KeyReadContext } from "../common/reader.ts";
@@ -28,7 +28,9 @@ export function Changes({ reader, route, onChange }: Props): VNode {
   const [isHeld, toggleHeld] = useReducer<boolean, unknown>((is) => !is, false);
   const feed = useMemo(() => new ChangeFeed(render), [prefix]);
   const canWatch = useIsVisible() && !reader.isPaused && reader.consistency !== "stale";
-  const mayWatch = overlapsPrefix(reader.permissions.watch, parseKeyInput(prefix));
+  const needed = [reader.permissions.read, reader.permissions.watch];
+  const mayWatch = needed.every((ranges) => overlapsPrefix(ranges, parseKeyInput(prefix)));
+  const isPartial = !needed.every((ranges) => coversPrefix(ranges, parseKeyInput(prefix)));
   const turn = useWatchSlot(canWatch && mayWatch && !isHeld);
   useEffect(() => {
     if (canWatch) feed.readPast(reader, parseKeyInput(prefix));
@@ -73,6 +75,9 @@ export function Changes({ reader, route, onChange }: Props): VNode {
         )}
     >
       {turn.isMine && feed.error && <ErrorNotice error={feed.error} />}
+      {!mayWatch
+        ? <p class="quiet">You may not watch these keys, so new changes do not appear.</p>
+        : isPartial && <p class="quiet">Changes of keys that you may not see are left out.</p>}
       {isElsewhere && <p class="quiet">Other windows use the connections for live changes.</p>}
       {feed.entries.length === 0
         ? isLive && <p class="quiet">Changes appear here as they happen.</p>

@@ -46,6 +46,7 @@ export function Differences({ reader, target: key, title, from, to }: Props): VN
     return () => ending.abort();
   }, [from, to]);
   const { lines, error } = shown;
+  if (error?.code === "forbidden") return <p class="quiet">{error.message}</p>;
   if (error) return error.code === "revisionCompacted" ? null : <ErrorNotice error={error} />;
   return (
     <div class="differences">

@@ -107,7 +107,9 @@ export function KeyList({ reader, route, changes, onRevert }: Props): VNode {
       {items === undefined && !page.error && (
         <p class="quiet">{reader.isPaused ? "Not read." : "Reading…"}</p>
       )}
-      {items?.length === 0 && <p class="quiet">There are no keys here that you may read.</p>}
+      {items !== undefined && !coversPrefix(read, level.prefix)
+        ? <p class="quiet">You may read only a part of these keys; the others are left out.</p>
+        : items?.length === 0 && <p class="quiet">There are no keys here.</p>}
       {items !== undefined && items.length > 0 && (
         <ul class="rows" key={`${prefix} ${after}`}>
           {items.map((item) => (
