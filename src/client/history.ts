@@ -69,6 +69,8 @@ export async function revertOnNode(send: Send, options: RevertOptions): Promise<
     ...keyParameters(options),
     ...options.job !== undefined && { job: options.job },
     ...options.leased === true && { leased: "true" },
+    // Nodes before 0.5.0 refuse the parameter, so it is sent only where it is needed.
+    ...options.all === true && options.prefix?.length === 0 && { all: "true" },
     ...spanParameters(options),
   }, options);
   return {

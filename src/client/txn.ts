@@ -56,7 +56,9 @@ function withCheckedRange(operation: TransactionCheck | TransactionStep): object
   const { all, ...step } = operation;
   const given = (["prefix", "start", "end"] as const).filter((name) => name in step);
   if (!step.prefix?.length) checkLimits(given.map((name) => step[name]), all);
-  return step;
+  // Nodes before 0.5.0 refuse the field, so it is sent only where it is needed.
+  const hasEmpty = Object.values(step).some((limit) => limit?.length === 0);
+  return all && hasEmpty ? { ...step, all } : step;
 }
 
 function resultOf(result: Record<string, unknown>): TransactionResult {

@@ -86,7 +86,7 @@ Deno.test("an empty or missing prefix destroys nothing, unless all is set", asyn
   await new KevaClient({ endpoints: ["h"], fetch, discover: false })
     .txn({ then: [{ op: "delete-range", prefix: "", all: true }] });
   const { then } = JSON.parse(new TextDecoder().decode(calls[0]?.body as Uint8Array));
-  assert.deepEqual(then, [{ op: "delete-range", prefix: "" }]);
+  assert.deepEqual(then, [{ op: "delete-range", prefix: "", all: true }]);
 });
 
 Deno.test("connect takes no other cluster or token for a missing one", async () => {

@@ -95,7 +95,7 @@ function faultIn(json: unknown): string | null {
 function checkDeletedRanges(transaction: Transaction, flags: ReachFlags): void {
   for (const step of [...transaction.then ?? [], ...transaction.else ?? []]) {
     if (step.op !== "delete-range") continue;
-    Object.assign(step, { all: true }); // the flags decide, and not the client
+    if (flags.all) Object.assign(step, { all: true });
     const [prefix, start, end] = ["prefix", "start", "end"].map((name) => bytesIn(step, name));
     if (prefix) checkPrefixReach(prefix, flags);
     else if (!flags.all && (start?.length === 0 || end?.length === 0)) {
