@@ -33,6 +33,7 @@ import { runInterruptibly } from "../io/interruption.ts";
 import { type ExportedItem, formatItem } from "../formats/item_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix } from "../io/key_argument.ts";
 import { clientCommand, impliedPrefixOption, timeoutOption } from "../io/options.ts";
+import { allKeysOption, checkPrefixGiven } from "../io/prefix_reach.ts";
 
 const EPILOGUE = `
 A backup contains items, tokens, policy and remembered requests as of one moment, after all writes that
@@ -115,7 +116,8 @@ function printCommand(context: Context) {
     .summary("write items of a backup as lines of JSON")
     .description("Writes the items of a backup whose keys begin with PREFIX as lines of JSON.")
     .argument("<file>", "the backup, also with gzip, or a backup location; - for standard input")
-    .argument("[prefix]", "what the keys begin with; all keys without it", "")
+    .argument("[prefix]", "what the keys begin with; all keys without it")
+    .addOption(allKeysOption())
     .addOption(atOption(context))
     .addOption(clusterIdOption())
     .addOption(ageIdentityOption())
@@ -124,7 +126,9 @@ function printCommand(context: Context) {
     .addOption(keyHexOption("PREFIX"))
     .addHelpText("after", PRINT_EPILOGUE)
     .action(async (path, text, options) => {
-      const prefix = parsePrefix(text, options);
+      const prefix = parsePrefix(text ?? "", options);
+      // The output is meant for "keva import", which would put all keys back.
+      if (text !== undefined) checkPrefixGiven(prefix, options);
       let lines = "";
       let isFirst = true;
       const emit = async (items: Iterable<ExportedItem>, signal: AbortSignal) => {

@@ -34,6 +34,7 @@ export function keygenCommand(context: Context) {
     .addHelpText("after", EPILOGUE)
     .action(async ({ workingDirectory, comment = context.hostname(), check, ...options }) => {
       const out = workingDirectory ?? options.out;
+      if (out === "") throw usageError("the directory of the key is an empty path");
       if (!isValidComment(comment)) {
         throw usageError("--comment must be one line of at most 255 visible characters");
       }

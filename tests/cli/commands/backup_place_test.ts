@@ -285,3 +285,12 @@ Deno.test("a post-quantum key works, and a restore is refused if the new backups
       );
     }
   }));
+
+Deno.test("an unset variable as prefix or directory does not stand for all keys or the root", () =>
+  withBackup(async (_, disk) => {
+    for (const args of [["backup", "print", "/a.snap", ""], ["keygen", "--out", ""]]) {
+      const { exit, stdout } = await run(disk, ...args);
+      assert.deepEqual([exit, stdout], [2, ""]);
+    }
+    assert.match((await run(disk, "backup", "print", "/a.snap", "", "--all")).stdout, /"key":"a"/);
+  }));
