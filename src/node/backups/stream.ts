@@ -7,12 +7,15 @@ import type { NodeContext } from "../core/context.ts";
 import { pauseWhenBusy } from "../core/pace.ts";
 import type { Backup } from "../core/types.ts";
 import { backupIdOf } from "./backup_id.ts";
+import type { BackupRecipients } from "./recipients.ts";
+
+type Context = NodeContext & { readonly recipients: BackupRecipients };
 
 /**
  * Streams a frozen view of the state as a backup. The caller must first check that the state is
  * valid and not ahead of Raft's log (`Applier.isInLogOf`).
  */
-export function streamBackup(context: NodeContext, onClose: () => void): Backup {
+export function streamBackup(context: Context, onClose: () => void): Backup {
   const { directory, node, raft, state } = context;
   const ref = raft.snapshotAt(state().applied);
   const snapshotData = state().freeze();
@@ -25,6 +28,7 @@ export function streamBackup(context: NodeContext, onClose: () => void): Backup 
     clusterId: hex(head.cluster),
     origin,
     ...backupId !== origin && { backupId },
+    ...context.recipients.chosen && { needsEncryption: true },
     revision: snapshotData.applied,
     frames: snapshotFrames(node.ports.hash, head, { blocks, digest: snapshotData.digest }),
     pause: pauseWhenBusy(context),

@@ -34,6 +34,8 @@ export type Backup = {
   readonly origin: string;
   /** The id that stands for the cluster in the backup's file name. Absent: `origin` is used. */
   readonly backupId?: string;
+  /** Set if the cluster encrypts its backups, which is left to the receiver of these bytes. */
+  readonly needsEncryption?: true;
   /** The revision of the last write that the backup contains. */
   readonly revision: number;
   /**

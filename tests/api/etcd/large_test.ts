@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { checkBackup } from "../../../src/backup/mod.ts";
-import { concat, limits, sleep } from "../../../src/base/mod.ts";
+import { concat, limits, ok, sleep } from "../../../src/base/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { valueOf } from "../../support/value_of.ts";
 import { withLimits } from "../../support/with_limits.ts";
@@ -151,4 +151,17 @@ etcdTest(
       await call.take(5_000);
       assert.equal(reads, 3);
     }),
+);
+
+etcdTest(
+  "Snapshot is refused if the cluster encrypts its backups",
+  {},
+  async (etcd, { replica }) => {
+    const backup = valueOf(replica.backup());
+    let isClosed = false;
+    replica.backup = () => ok({ ...backup, needsEncryption: true, close: () => isClosed = true });
+    assert.match(await etcd.statusOf("Maintenance/Snapshot", {}) ?? "", /use "keva backup"/);
+    assert.ok(isClosed);
+    backup.close();
+  },
 );

@@ -771,6 +771,9 @@ Deno.test("encryption: it goes on without the setting, until clear text is asked
     cluster.recipients.set("n1", recipients);
     await cluster.start("n1");
     await write(cluster, 10, 5_000);
+    const download = valueOf(cluster.node("n1").backup());
+    download.close();
+    assert.equal(download.needsEncryption, recipients === null ? undefined : true);
     const { backupRecipients, backup } = cluster.node("n1").status();
     assert.deepEqual(
       [backupRecipients, clearFiles(disk).length > 0, backup?.isLessEncrypted],
