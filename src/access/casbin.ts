@@ -28,8 +28,11 @@ e = some(where (p.eft == allow)) && !some(where (p.eft == deny))
 m = r.act == p.act && begins(r.obj, p.obj) && g(r.sub, p.sub)
 `;
 
-export async function loadRuleEvaluator(): Promise<RuleEvaluator> {
-  return new RuleEvaluator(await import("casbin"));
+/** Once it is loaded, no caller waits for the runtime, whose timing a simulation cannot repeat. */
+let evaluator: Promise<RuleEvaluator> | undefined;
+
+export function loadRuleEvaluator(): Promise<RuleEvaluator> {
+  return evaluator ??= import("casbin").then((casbin) => new RuleEvaluator(casbin));
 }
 
 /** Does what `startsWith` does, in a fifth of the time for long prefixes. */

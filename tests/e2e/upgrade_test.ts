@@ -5,8 +5,9 @@
 
 import assert from "node:assert/strict";
 import { LEVELS } from "../../src/base/mod.ts";
+import { KevaClient } from "../../src/client/mod.ts";
 import { ROOT } from "../../tools/paths.ts";
-import { until } from "../support/wait.ts";
+import { PATIENCE_MS, until } from "../support/wait.ts";
 import { Ledger } from "../support/ledger.ts";
 import { BINARY, type Cluster, clusterTest } from "./support/cluster.ts";
 import { get, textOf } from "./support/kv.ts";
@@ -166,5 +167,81 @@ clusterTest(
     await upgrade(cluster, null, RegExp(`has ${version.source}`));
     await new ManyItems(256).write(await cluster.leader());
     assert.match(await backUpWith(BINARY, cluster), version);
+  },
+);
+
+const LAST = RELEASES[4].commit;
+
+clusterTest(
+  `clients of an empty policy notice nothing of an upgrade from ${LAST}`,
+  { needs: releaseNeeds(LAST), waitTime: 5, settings: '[access]\nclients = "authenticated"\n' },
+  async ({ cluster }) => {
+    const release = await releasedBinary(LAST);
+    for (const node of cluster.nodes) {
+      node.binary = release;
+      node.start();
+    }
+    await cluster.ready();
+    const endpoints = cluster.endpoints.split(",");
+    const tokenFile = `${cluster.node("n1").data}/operator.token`;
+    await using operator = new KevaClient({ endpoints: endpoints.slice(0, 1), tokenFile });
+    const { token } = await operator.createToken("app", ["anything"]);
+    await using app = new KevaClient({ endpoints, token, timeoutMs: PATIENCE_MS });
+    const keva = async (...args: string[]) => {
+      const { code, stdout, stderr } = await cluster.keva(
+        [...args, "--endpoints", cluster.endpoints, "--token", token],
+      );
+      return `${textOf(stdout)}${stderr}exit ${code}`;
+    };
+
+    const seen: string[] = [];
+    const ending = new AbortController();
+    const from = await app.revision() + 1;
+    const watching = (async () => {
+      for await (const event of app.watch({ prefix: "n/", from, signal: ending.signal })) {
+        if (event.kind !== "progress") seen.push(event.kind === "put" ? event.text() : event.kind);
+      }
+    })();
+    const written: string[] = [];
+    let isWriting = true;
+    const writing = (async () => {
+      for (let count = 0; isWriting; count++) {
+        await app.put("n/count", String(count));
+        assert.equal((await app.get("n/count"))?.text(), String(count));
+        written.push(String(count));
+      }
+    })();
+    const moreWrites = (count = written.length + 20) =>
+      Promise.race([writing, until("writes", () => written.length > count)]);
+    for (const node of cluster.nodes) {
+      await moreWrites();
+      await node.stop();
+      node.binary = BINARY;
+      node.start();
+      await node.ready();
+    }
+    assert.match(await keva("doctor"), /the policy is empty, so every client may do everything/);
+    await until("the finish", async () => /exit 0$/.test(await keva("upgrade", "finish")));
+    await moreWrites();
+    isWriting = false;
+    await writing;
+    await until("the last change", () => seen.length >= written.length);
+    ending.abort();
+    await watching;
+    assert.deepEqual(seen, written);
+
+    const rule = "p, keva:before-upgrade, *, all";
+    assert.deepEqual((await app.policy()).rules, [{ rule, source: "cluster" }]);
+    assert.ok((await keva("doctor")).includes(`keva policy remove '${rule}'`));
+    const later = await app.createToken("later", ["readonly"]);
+    await using denied = new KevaClient({ endpoints, token: later.token });
+    await assert.rejects(denied.get("n/count"), { code: "forbidden" });
+    assert.match(
+      await keva("policy", "remove", rule),
+      /would lose the permission admin[^]*exit 1$/,
+    );
+    await app.addPolicy("p, app, *, admin");
+    assert.match(await keva("policy", "remove", rule), /exit 0$/);
+    await assert.rejects(app.get("n/count"), { code: "forbidden" });
   },
 );

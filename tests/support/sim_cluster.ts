@@ -24,6 +24,7 @@ import {
   type NodeMember,
   startNode,
 } from "../../src/node/mod.ts";
+import { planUpgradeRule } from "../../src/service/mod.ts";
 import { Node } from "../../src/node/node.ts";
 import type { Parts } from "../../src/node/parts.ts";
 import type { KeysByNode } from "../../src/peers/mod.ts";
@@ -220,6 +221,8 @@ export class SimCluster {
       self,
       version: "test",
       levelMax: this.levelMax.get(id) ?? LEVELS.max,
+      planUpgrade: (state, level) =>
+        planUpgradeRule(state, level, { hash, hasPolicyFiles: false, acceptsCertificates: false }),
       clusterName: "sim",
       members,
       mayFound: this.mayFound && !isOfJoinedNode,

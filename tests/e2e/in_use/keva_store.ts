@@ -65,7 +65,8 @@ export class KevaStore implements Store {
       await this.#provide(
         `rules of ${folder}`,
         `for prefix in ${prefixes.join(" ")}; do for action in read watch write; do
-          keva policy add "p, ${folder}, $prefix, $action"; done; done`,
+          case $prefix in */) exact= ;; *) exact=", exact" ;; esac
+          keva policy add "p, ${folder}, $prefix, $action$exact"; done; done`,
       );
     } else if (credential === "password") {
       const grants = prefixes.map((one) =>

@@ -243,6 +243,15 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     expects: /should have the digest/,
   },
   {
+    name: "rules-outlive-their-name",
+    story: "A revocation leaves the rules about the name, and its next holder gets them.",
+    ...of("service/auth/revocation.ts"),
+    find: "(endsName && isRuleAbout(rule, name)) ||",
+    replace: "",
+    suits: (swarm) => swarm.changesAccess,
+    expects: /has a former holder's rule/,
+  },
+  {
     name: "snapshot-not-frozen",
     story: "Later entries change the state while a snapshot of it is written.",
     ...of("kv/items/views.ts"),

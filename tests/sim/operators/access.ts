@@ -1,14 +1,18 @@
 /**
  * An operator who adds and removes tokens and users. Every node lists each of them from the moment
- * that it was added, and never again once its removal was acknowledged.
+ * that it was added, and never again once its removal was acknowledged. A name that is used again has
+ * none of its former rules.
  */
 
 import assert from "node:assert/strict";
+import { loadRuleEvaluator } from "../../../src/access/mod.ts";
 import type { Result } from "../../../src/base/mod.ts";
 import { nobody, Service, type ServiceError } from "../../../src/service/mod.ts";
 import { authOptions } from "../../support/auth_options.ts";
 import { type ActorOptions, anyOf, Repeater } from "../actor.ts";
 import { Asking, TIMEOUT_MS } from "../asking.ts";
+
+await loadRuleEvaluator();
 
 export class AccessChanges {
   readonly #options: ActorOptions;
@@ -44,7 +48,9 @@ export class AccessChanges {
     const { random } = this.#options;
     const present = [...this.#known.keys()].filter((name) => this.#known.get(name));
     const old = random.chance(1, 2) ? anyOf(random, present) : undefined;
-    const name = old ?? `${random.chance(1, 2) ? "user" : "token"}-${++this.#count}`;
+    const ended = [...this.#known.keys()].filter((name) => !this.#known.get(name));
+    const name = old ?? anyOf(random, ended) ??
+      `${random.chance(1, 2) ? "user" : "token"}-${++this.#count}`;
     const answer = await this.#ask<unknown>(({ tokens, users }) => {
       // A password would be hashed on another thread, which no seed repeats.
       if (name.startsWith("user")) {
@@ -59,6 +65,7 @@ export class AccessChanges {
     if (answer?.ok) this.#known.set(name, old === undefined);
     else if (answer?.error.effect === "none") this.#known.set(name, old !== undefined);
     else this.#known.delete(name);
+    if (answer?.ok && old === undefined) await this.#addRule(name);
     const listed = await this.#ask(({ tokens }) => tokens.list(nobody));
     if (!listed?.ok) return;
     for (const [name, exists] of this.#known) {
@@ -67,13 +74,24 @@ export class AccessChanges {
     }
   }
 
-  #ask<T>(operation: (auth: Service["auth"]) => Promise<Result<T, ServiceError>>) {
+  async #addRule(name: string): Promise<void> {
+    const rule = `p, ${name}, *, read`;
+    const added = await this.#ask(({ policies }) => policies.add(nobody, rule), true);
+    if (added?.ok) return;
+    assert.notEqual(added?.error.code, "policyExists", `${name} has a former holder's rule`);
+    if (added?.error.effect !== "none") this.#known.delete(name);
+  }
+
+  #ask<T>(
+    operation: (auth: Service["auth"]) => Promise<Result<T, ServiceError>>,
+    required = false,
+  ) {
     const { cluster, random } = this.#options;
     const id = anyOf(random, cluster.running);
     if (id === undefined) return null;
     const [replica, { clock }] = [cluster.node(id), cluster.host(id)];
     return this.#asking.ask(id, async () => {
-      const auth = { ...await authOptions(replica), random, required: false };
+      const auth = { ...await authOptions(replica), random, required };
       return await operation(
         new Service({ replica, clock, auth, requestTimeoutMs: TIMEOUT_MS }).auth,
       );
