@@ -159,7 +159,10 @@ export class Site {
     const disk = diskWith({ "/keva.toml": utf8(text) });
     const command = this.start(machine(number, { hostname: "n1", disk }), "serve");
     await command.line(/ serves /);
-    const { token: adminToken } = await command.client.createToken("root", [], PATIENT);
+    const { token: adminToken } = await command.client.createToken("root", ["admin"], PATIENT);
+    for (const action of ["admin", "consume", "write"]) {
+      await command.client.addPolicy(`p, role:admin, *, ${action}`, PATIENT);
+    }
     const hosts = { hosts: [host], members: [host] };
     const cluster = { node: command.node, adminToken, ...hosts, signer, builtIn: signer || null };
     this.#clusters.push(cluster);
@@ -203,7 +206,16 @@ export class Site {
     const trust = cluster.signer === "" ? [] : ["--cacert", "ca.pem"];
     const endpoint = `${cluster.signer === "" ? "http://" : ""}${cluster.hosts[0]}`;
     const flags = ["-e", endpoint, "--token", cluster.adminToken, ...trust];
-    return await laptop.ok(["token", "invite", name, "--timeout", "60", ...flags]);
+    return await laptop.ok([
+      "token",
+      "invite",
+      name,
+      "--role",
+      "admin",
+      "--timeout",
+      "60",
+      ...flags,
+    ]);
   }
 
   /** Listens as another program would. */

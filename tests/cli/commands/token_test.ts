@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { until } from "../../support/wait.ts";
 import { laptopTest } from "../machines.ts";
+import { withSite } from "../secure_site.ts";
 
 laptopTest(
   "keva token create --prefix makes a token for these keys only",
@@ -19,23 +20,17 @@ laptopTest(
     ]);
     assert.equal(created.stdout, "");
     assert.match(created.stderr, /added the rule: p, role:ci\.\w{12}, app\/, write\n/);
-    assert.match(created.stderr, /added the rule: g, ann, role:full-access\n/);
     await laptop.ok(["put", "app/a", "1", "--token-file", "ci.token"]);
     assert.match(await laptop.fails(["put", "b", "1", "--token-file", "ci.token"]), /"write"/);
     await laptop.ok(["put", "b", "1"]);
     assert.match((await laptop.keva(["token", "revoke", "ci"])).stderr, /removed the rule/);
     assert.doesNotMatch(await laptop.ok(["policy", "list"]), /app\//);
     assert.match(await laptop.fails(["token", "create", "ci", "--read-only"]), /needs --prefix/);
-    assert.match(
-      (await laptop.keva(["token", "revoke", "root"])).stderr,
-      /a later token with this name gets this rule.*: g, root, role:full-access\n/,
-    );
   },
 );
 
 laptopTest("keva token warns of a role without rules", async ({ cluster, laptop }) => {
   await laptop.logIn(cluster, "ann");
-  await laptop.ok(["policy", "add", "p, ann, *, admin"]);
   await laptop.ok(["policy", "add", "p, role:web2, app/, read"]);
   for (const step of ["create", "invite"]) {
     const { stderr } = await laptop.keva(["token", step, step, "--role", "web", "--role", "web2"]);
@@ -49,17 +44,63 @@ laptopTest("the rules read and watch of a token are also removed as consume", as
   const { stderr } = await laptop.keva(["token", "create", "ci", "--prefix", "a/", "--read-only"]);
   const [, role] = /added the rule: p, (\S+), a\/, read\n.*a\/, watch\n/.exec(stderr) ?? [];
   await laptop.ok(["policy", "remove", `p, ${role}, a/, consume`]);
-  assert.doesNotMatch(await laptop.ok(["policy", "list"]), /a\/|consume/);
+  assert.doesNotMatch(await laptop.ok(["policy", "list"]), /a\//);
   assert.match(await laptop.fails(["get", "k", "--token", "wrong"]), /"keva login".*--token-file/);
 });
 
-laptopTest("keva policy remove warns whoever loses admin by it", async ({ cluster, laptop }) => {
+laptopTest(
+  "keva policy takes admin from its user only with --force",
+  async ({ cluster, laptop }) => {
+    await laptop.logIn(cluster, "ann");
+    const remove = ["policy", "remove", "p, role:admin, *, admin"];
+    assert.match(await laptop.fails(remove), /ann would lose the permission admin/);
+    await laptop.ok([...remove, "--force"]);
+    assert.match(await laptop.fails(["policy", "list"]), /"admin"/);
+  },
+);
+
+laptopTest("a prefix without its slash grants nothing unasked", async ({ cluster, laptop }) => {
   await laptop.logIn(cluster, "ann");
-  await laptop.ok(["token", "create", "ci", "--prefix", "app/"]);
-  const remove = async (rule: string) => (await laptop.keva(["policy", "remove", rule])).stderr;
-  assert.equal(await remove("g, root, role:full-access"), "");
-  assert.match(await remove("g, ann, role:full-access"), /you have lost the permission admin/);
+  const before = await laptop.ok(["token", "list"]);
+  const grants = [["token", "create", "shop", "--prefix", "shop"], [
+    "policy",
+    "add",
+    "p, ci, shop, read",
+  ]];
+  for (const line of grants) assert.match(await laptop.fails(line), /write shop\/ for that folder/);
+  assert.equal(await laptop.ok(["token", "list"]), before);
+  for (const line of grants) await laptop.ok([...line, "--raw-prefix"]);
+  for (const end of ["exact", "deny"]) {
+    await laptop.ok(["policy", "add", `p, ci, motd, read, ${end}`]);
+  }
 });
+
+Deno.test(
+  "the credentials and rules of a name are shown, tested and ended together",
+  { sanitizeOps: false, sanitizeResources: false },
+  () =>
+    withSite(async ({ keva, issue }) => {
+      await keva("token", "create", "carl", "--role", "web");
+      await issue("carl");
+      const rules = ["g, carl, role:ops", "p, role:ops, ops/, read", "p, role:web, web/, read"];
+      for (const rule of [...rules, "p, next, a/, read"]) await keva("policy", "add", rule);
+      assert.match(
+        (await keva("token", "list")).stdout,
+        /\ncarl +\w{12} +web,ops .* 3\ncarl +\(certificate\) +ops .* 2\nnext +\(only rules\) .* 1\n$/,
+      );
+      const { stdout } = await keva("token", "list", "carl");
+      assert.deepEqual(stdout.split("RULE\n")[1]?.trim().split("\n").sort(), rules);
+      assert.match(
+        (await keva("policy", "test", "carl", "read", "web/a")).stdout,
+        /^allowed: its token is allowed: p, role:web.*; its certificate is refused/,
+      );
+      assert.match(
+        (await keva("ca", "revoke", "carl")).stderr,
+        /revoked its token or invitation \w{12}\n.*removed the rule: g, carl, role:ops/,
+      );
+      assert.equal((await keva("token", "list", "carl")).exit, 1);
+    }),
+);
 
 laptopTest("keva token lists and revokes open invitations", async ({ cluster, laptop }) => {
   await laptop.logIn(cluster, "ann");
@@ -107,34 +148,36 @@ laptopTest(
     await laptop.logIn(cluster, "ann");
     const create = (
       lifetime: string,
-    ) => ["token", "create", "ci", "--lifetime", lifetime, "-o", "ci"];
+    ) => ["token", "create", "ci", "--role", "admin", "--lifetime", lifetime, "-o", "ci"];
     for (const wrong of ["0s", "90", "-1d", "6M", "11y", "soon", ""]) {
       assert.match(await laptop.fails(create(wrong)), /a number with s, m, h/, wrong);
     }
     await laptop.ok(create("1s"));
     await until(
       "its end",
-      async () => /\nci .* expired\n/.test(await laptop.ok(["token", "list"])),
+      async () => /\nci .* expired /.test(await laptop.ok(["token", "list"])),
     );
     assert.match(await laptop.fails(["list", "--token-file", "ci"]), /This token has expired/);
     assert.match(await laptop.fails(create("1d")), /It has expired; revoke it first/);
     await laptop.ok(["token", "revoke", "ci"]);
     await laptop.ok(create("60h"));
     await laptop.ok(["list", "--token-file", "ci"]);
-    assert.match(await laptop.ok(["token", "list"]), /LEFT\nann .* -\nci .* 2 d\n/);
+    assert.match(await laptop.ok(["token", "list"]), /LEFT +RULES\nann .* - +3\nci .* 2 d +3\n/);
 
     const invited = await laptop.keva([
       "token",
       "invite",
       "bob",
+      "--role",
+      "admin",
       "--lifetime",
       "30min",
       "-o",
       "bob",
     ]);
-    assert.match(invited.stderr, /within 30 min:/);
+    assert.match(invited.stderr, /"keva login --file" .* within 30 min\./);
     await laptop.ok(["login", "--file", "bob", "--profile", "bob"]);
-    assert.match(await laptop.ok(["token", "list", "--profile", "bob"]), /\nbob .* \d+ min\n/);
+    assert.match(await laptop.ok(["token", "list", "--profile", "bob"]), /\nbob .* \d+ min /);
   },
 );
 
