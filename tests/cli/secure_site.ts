@@ -12,6 +12,7 @@ import { freePorts } from "../support/ports.ts";
 import { valueOf } from "../support/value_of.ts";
 import { type Transcript, world } from "./fake_context.ts";
 
+const ACTIONS = ["admin", "consume", "write"];
 const ports = realPorts();
 export const theirs = await Authority.make("CN=theirs");
 
@@ -28,6 +29,8 @@ export type Site = {
   /** As a user with the profiles in `directory`, and with these variables. */
   user(env: Context["env"], ...args: string[]): Promise<Transcript>;
   read(name: string): string;
+  /** Lets these names do everything. */
+  allow(...names: string[]): Promise<void>;
   /** Issues a certificate into `NAME.pem`. */
   issue(name: string): Promise<Pair>;
   /** On a connection of its own. By default it trusts what the node has in `ca.pem` now. */
@@ -82,6 +85,11 @@ export async function withSite(
     assert.equal(exit, 0, stderr);
     return { certificate: read(`${name}.pem`), privateKey: read(`${name}.pem`) };
   };
+  const allow = async (...names: string[]) => {
+    for (const rule of names.flatMap((name) => ACTIONS.map((one) => `p, ${name}, *, ${one}`))) {
+      assert.equal((await keva("policy", "add", rule)).exit, 0);
+    }
+  };
   const client = (own?: Pair, authorities = read("ca.pem")) =>
     new KevaClient({
       endpoints: [`https://127.0.0.1:${user}`],
@@ -111,7 +119,7 @@ export async function withSite(
       endpoint: `https://127.0.0.1:${user}`,
       overrides: { ports, tlsFetch },
     };
-    await test({ ...own, directory, keva, user: asUser, read, issue, client, watch });
+    await test({ ...own, directory, keva, user: asUser, read, allow, issue, client, watch });
   } finally {
     for (const one of connections) one.close();
     await node.stop();

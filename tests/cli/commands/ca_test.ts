@@ -22,7 +22,8 @@ async function assertCutOff(client: KevaClient): Promise<void> {
 }
 
 Deno.test("keva ca shows the authority, and issues, lists and revokes certificates", () =>
-  withSite(async ({ directory, keva, read, issue, client }) => {
+  withSite(async ({ directory, keva, read, allow, issue, client }) => {
+    await allow("web");
     assert.deepEqual(await keva("ca", "show"), { exit: 0, stdout: read("ca.pem"), stderr: "" });
     assert.equal((await keva("ca", "list")).stdout, "There are no client certificates.\n");
     await assert.rejects(client().get("k"), { code: "unauthenticated" });
@@ -31,7 +32,6 @@ Deno.test("keva ca shows the authority, and issues, lists and revokes certificat
     assert.equal(Deno.statSync(`${directory}/web.pem`).mode! & 0o777, 0o600);
     await client(web).put("k", "v");
     const odd = '#Doe, "Zoë" \\';
-    await keva("policy", "add", "p, web, *, read", "--force");
     await assert.rejects(client(await issue(odd)).get("k"), /give #Doe%2C %22Zoë%22 \\ the/);
     assert.match(
       (await keva("ca", "list")).stdout,
@@ -53,7 +53,8 @@ Deno.test("keva ca shows the authority, and issues, lists and revokes certificat
   }));
 
 Deno.test("a rotation keeps old and new clients, and its finish ends only the old ones", () =>
-  withSite(async ({ keva, read, issue, client, watch, node }) => {
+  withSite(async ({ keva, read, allow, issue, client, watch, node }) => {
+    await allow("web");
     const [before, oldWeb] = [read("ca.pem"), await issue("web")];
     assert.match((await keva("ca", "rotate")).stdout, /^The new CA is [0-9a-f]{16}\./);
     assert.match((await keva("ca", "rotate")).stdout, /^A rotation is under way already/);
@@ -89,7 +90,8 @@ Deno.test("a rotation keeps old and new clients, and its finish ends only the ol
   }));
 
 Deno.test("a profile follows a rotation, also beside the keva.toml of its cluster", () =>
-  withSite(async ({ directory, keva, user, read }) => {
+  withSite(async ({ directory, keva, user, read, allow }) => {
+    await allow("ann");
     const here = { KEVA_CONFIG_FILE: `${directory}/keva.toml` };
     const succeeds = async (running: Promise<Transcript>) => {
       const { exit, stdout, stderr } = await running;
@@ -110,8 +112,9 @@ Deno.test("a profile follows a rotation, also beside the keva.toml of its cluste
   }));
 
 Deno.test("a revocation ends the watch of that certificate, and of no other", () =>
-  withSite(async ({ keva, issue, watch, node }) => {
-    const other = await theirs.issue({ subject: "CN=web" });
+  withSite(async ({ keva, allow, issue, watch, node }) => {
+    await allow("web", "ci", "other");
+    const other = await theirs.issue({ subject: "CN=other" });
     const [web, ...kept] = await Promise.all(
       [await issue("web"), await issue("ci"), other].map(watch),
     );
@@ -127,7 +130,8 @@ Deno.test("a revocation ends the watch of that certificate, and of no other", ()
 for (const hasClientCa of [false, true]) {
   const setting = hasClientCa ? "with" : "without";
   Deno.test(`what the key signs outside of the cluster is refused, ${setting} client_ca`, () =>
-    withSite(async ({ directory, client }) => {
+    withSite(async ({ directory, allow, client }) => {
+      await allow("web");
       const copy = valueOf(readSideFile({ ...ports, path: directory }, "authority"));
       const { authority } = valueOf(decodeTrustStore(copy as Uint8Array));
       const signed = async (purpose: "server" | "client" | "authority") => {

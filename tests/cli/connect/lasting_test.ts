@@ -196,6 +196,7 @@ Deno.test(
     withSite(async (site) => {
       const { directory, endpoint } = site;
       const overrides = { ...site.overrides, configDirectory: `${directory}/user` };
+      await site.allow("ann", "shop");
       const [invitation] = /kevalogin1_\S+/.exec(await admin(site, "token invite ann"))!;
       assert.equal((await site.user({}, "login", invitation)).exit, 0);
       const profile = `user/profiles/${site.read("user/current").trim()}.pem`;
@@ -298,7 +299,7 @@ Deno.test(
       await admin(site, "token create b --prefix app/a/ --out ./token");
       await Promise.all([until("a warning", () => warnings > 0), watch.says("lacks permissions")]);
       assert.equal(await listed("app/"), 1);
-      await admin(site, "token create c --prefix app --prefix new/ --out ./token");
+      await admin(site, "token create c --raw-prefix --prefix app --prefix new/ --out ./token");
       await until("the new token", () => client.get("new/").then(() => true, () => false));
       assert.deepEqual([await listed("app/"), warnings], [1, 1]);
       await assert.rejects(listed("never-visible/"), { code: "forbidden" });
