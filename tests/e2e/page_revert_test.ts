@@ -153,7 +153,10 @@ clusterTest("web UI: a short history is shown, and each version is restored", {
   await visit.button("Restore anyway").click();
   await visit.missing("as it was at revision");
   assert.equal(await items("key"), "=old");
-  await visit.sees(`revision ${(await client.get("key"))?.revision}`, ".history");
+  // Restore expects the revision of the facts, which the page reads apart from the history.
+  const revision = (await client.get("key"))?.revision;
+  await visit.sees(RegExp(`Revision${revision}Writes`), ".item .facts");
+  await visit.sees(`revision ${revision}`, ".history");
   await visit.page.locator(".history .delete").click();
   await visit.button("Restore by deleting").click();
   await until("the key is gone", async () => await items("key") === "");

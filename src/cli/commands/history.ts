@@ -40,6 +40,7 @@ Examples:
   keva history app/ --since 1h
   keva history "" --limit 20 --json`;
 
+const WITHHELD = "(withheld: gone before your name existed)";
 const CAUSES = { expiry: "(expired)", leaseEnd: "(lease ended)" } as const;
 
 export function historyCommand(context: Context) {
@@ -102,7 +103,11 @@ export function historyCommand(context: Context) {
 
 function lineOf(context: Context, change: PastChange): string {
   const { revision, timeMs, author = "-", cause, kind, key } = change;
-  const what = change.kind === "put" ? valueText(context, change.value) : cause && CAUSES[cause];
+  const what = change.withheld
+    ? WITHHELD
+    : change.kind === "put"
+    ? valueText(context, change.value)
+    : cause && CAUSES[cause];
   const time = timeText(timeMs, context.timeZone());
   const words = [
     revision,

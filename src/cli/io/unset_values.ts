@@ -12,7 +12,9 @@ export function mayBeEmpty<T extends Pick<Option, "flags">>(option: T): T {
 }
 
 export function checkFlagValues(command: CommandUnknownOpts): void {
-  const flags = new Set<unknown>(command.options.flatMap(({ short, long }) => [short, long]));
+  const flags = new Set<unknown>(command.options.flatMap(({ short, long }) => [short, long])).add(
+    "--",
+  );
   for (const option of command.options) {
     const name = option.attributeName();
     if (command.getOptionValueSource(name) !== "cli") continue;

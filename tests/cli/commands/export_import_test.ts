@@ -149,6 +149,20 @@ Deno.test("export without matches succeeds, unless the prefix looks like a file"
     );
   }));
 
+Deno.test("export makes no leased item permanent if the leases cannot be read", () =>
+  withCluster(async (cluster) => {
+    const [node, client] = [cluster.node("n1"), cluster.node("n1").client()];
+    await client.put("lock", "held", { lease: (await client.grantLease(600_000)).id });
+    const fetch: typeof node.fetch = (url, init) =>
+      String(url).includes("/leases")
+        ? Promise.resolve(problem(418, { detail: "No." }))
+        : node.fetch(url, init);
+    const failed = await keva(["export"], { cluster: { fetch } });
+    assert.deepEqual([failed.exit, failed.stdout], [1, ""]);
+    const { stdout } = await keva(["export", "--stale"], { cluster: { fetch } });
+    assert.ok(JSON.parse(stdout).expiresMs <= Date.now());
+  }));
+
 Deno.test("export starts a file again if the connection breaks, and fails on standard output", async () => {
   const cut = () =>
     fakeCluster(

@@ -153,3 +153,12 @@ test(
     assert.equal(await admin("list --values"), imported);
   },
 );
+
+test("a value that is withheld does not look empty", "app/,read", async ({ admin, job }) => {
+  await admin("put app/secret new");
+  await admin("token create later --prefix app/ --out @later.token");
+  assert.match(
+    (await job("history app/secret --token-file @later.token")).stdout,
+    /put app\/secret new\n.* put app\/secret \(withheld: /,
+  );
+});

@@ -74,6 +74,7 @@ test("a slip is refused before anything has changed", async (keva, client) => {
     ["export --format env", /add --all/],
     ["export all.jsonl", /keva export --file all.jsonl/],
     ['run "" -- server', /add --all/],
+    ["run shop/ --one-at-a-time turns --ready -- server", /--ready has no value/],
     ["run --register up/a= -- server", /KEY=VALUE/],
     ['elect leader "" -- server', /value is empty/],
   ];

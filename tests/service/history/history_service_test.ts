@@ -568,6 +568,20 @@ Deno.test("a slow revert in parts ends its part in time", async () => {
   assert.notEqual(valueOf(await site.revert(ALL, { since, inParts: true })).next, null);
 });
 
+Deno.test("a part of a revert is refused if the disk has no room for it and its source", () =>
+  withLimits({ revertKeysMax: 2 }, async () => {
+    const site = await Site.started();
+    let since = 0;
+    for (const key of "abc") since = await site.put(key, "old");
+    for (const key of "abc") await site.put(key, "new");
+    Object.defineProperty(site.state.history.allowance, "spareDiskBytes", {
+      get: () => 100,
+      set() {},
+    });
+    const answer = await site.revert(ALL, { since, inParts: true });
+    assert.equal(answer.ok || answer.error.code, "stepFailed");
+  }));
+
 Deno.test("erased changes cannot be read while the node is still erasing them", async () => {
   const site = await Site.started();
   const [revision, node] = [await site.put("a", "secret"), site.cluster.node("n1")];
