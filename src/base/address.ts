@@ -24,7 +24,7 @@ export function parseHost(text: string): string | null {
 
 /** Accepts only four decimal numbers, the notation to which URL parsers convert all others. */
 function isIpv4(text: string): boolean {
-  return /^[\d.]+$/.test(text) && URL.parse(`http://${text}`)?.hostname === text;
+  return /^[\d.]+$/.test(text) && parsedHost(text) === text;
 }
 
 function isIpv6(text: string): boolean {
@@ -34,7 +34,12 @@ function isIpv6(text: string): boolean {
 /** Gives all spellings of a host one form: lower case, no trailing dot, IPv6 compressed. */
 export function normalizeHost(host: string): string {
   const name = withoutDot(host.toLowerCase());
-  return URL.parse(`http://[${name}]`)?.hostname.slice(1, -1) ?? name;
+  return parsedHost(`[${name}]`)?.slice(1, -1) ?? name;
+}
+
+/** The client runs on early versions of Node 20, which lack `URL.parse`. */
+function parsedHost(host: string): string | undefined {
+  return URL.canParse(`http://${host}`) ? new URL(`http://${host}`).hostname : undefined;
 }
 
 function withoutDot(name: string): string {

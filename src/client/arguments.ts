@@ -33,7 +33,7 @@ export function checkLimits(
 }
 
 /** Returns a name for a URL. A missing one would become "undefined", or select something else. */
-export function encodedName(name: string): string {
+export function encodedName(name: string | undefined): string {
   if (typeof name === "string" && name !== "") return encodeURIComponent(name);
   throw invalidArgument("the name or id is empty or missing", "Give it as text.");
 }

@@ -8,8 +8,6 @@ export type Endpoint = {
   readonly scheme: Scheme;
   readonly host: string;
   readonly port: number;
-  /** A warning for the user if the host was written in a form that may be a typing error. */
-  readonly warning?: string;
 };
 
 /** The port of an endpoint that names none. */

@@ -7,9 +7,9 @@ import {
   bytesEqual,
   bytesText,
   EMPTY,
-  fromBase64,
   growthBytesOf,
   hasPrefix,
+  latin1Bytes,
   limits,
   printedKey,
 } from "../base/mod.ts";
@@ -155,7 +155,7 @@ export class HeldRevert {
       throw error;
     });
     for (const { prefix64, freeBytes } of quotas) {
-      const limited = fromBase64(prefix64) as Uint8Array;
+      const limited = latin1Bytes(atob(prefix64.replaceAll("-", "+").replaceAll("_", "/")));
       const growthBytes = this.#writes.filter(({ key }) => hasPrefix(key, limited))
         .reduce((sum, one) => sum + (one.growthBytes ?? -Infinity), 0);
       if (growthBytes <= Math.max(0, freeBytes)) continue;
