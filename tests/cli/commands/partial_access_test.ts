@@ -34,7 +34,7 @@ function test(name: string, rules: string, body: (setting: Setting) => Promise<v
           return stdout;
         };
         await admin("token create job --out @job.token");
-        for (const rule of rules.split(" ")) await admin(`policy add p,job,${rule}`);
+        for (const rule of rules.split(" ")) await admin(`policy add p,job,${rule} --raw-prefix`);
         for (const line of ITEMS.trim().split("\n")) await admin(`put ${line}`);
         const write = (name: string, text: string) =>
           Deno.writeTextFileSync(`${directory}/${name}`, text);
