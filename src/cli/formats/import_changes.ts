@@ -18,7 +18,7 @@ import {
   type TransactionStep,
 } from "../../client/mod.ts";
 import { describeError } from "../error.ts";
-import { itemText } from "../history/difference_lines.ts";
+import { itemText } from "../io/item_text.ts";
 import { failIfPartial } from "../io/partial.ts";
 import type { Stored } from "./entry.ts";
 

@@ -10,6 +10,7 @@ import {
 } from "../../base/mod.ts";
 import type { Difference, Version } from "../../client/mod.ts";
 import { lineDiff } from "../../diff/mod.ts";
+import { itemText } from "../io/item_text.ts";
 import { keyValueJsonLine } from "../io/json_line.ts";
 
 const KEPT: Readonly<Record<NonNullable<Difference["kept"]> | "changed", string>> = {
@@ -51,11 +52,6 @@ export function differenceLines(
     return `${sign} ${itemText(key, showsValues ? item.value : undefined)}${note}\n`;
   };
   return line("-", before) + line("+", after);
-}
-
-/** Values are shown whole, as they may differ only at the end. */
-export function itemText(key: Uint8Array, value: Uint8Array | undefined): string {
-  return value ? `${printedKey(key)} ${escapedValuePreview(value, Infinity)}` : printedKey(key);
 }
 
 export function keptLine(key: Uint8Array, reason: keyof typeof KEPT): string {
