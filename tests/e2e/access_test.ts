@@ -1,6 +1,7 @@
 /** Permissions apply on every node, and come from the cluster's policy or from files. */
 
 import assert from "node:assert/strict";
+import { allowAll } from "./support/access.ts";
 import { type Cluster, clusterTest, type Node } from "./support/cluster.ts";
 import { bytesOf, textOf } from "./support/kv.ts";
 import { clientTls, curl, newCertificates, replaceFile, TLS, writePair } from "./support/tls.ts";
@@ -99,7 +100,7 @@ clusterTest("access: rules added on one node apply on all, to keys, lists and wa
   await cluster.ready();
   const [n1, n2, n3] = cluster.nodes as [Node, Node, Node];
   const ci = await Caller.create(cluster, n1, "ci", "deploy");
-  assert.deepEqual(await ci.onAll("PUT", "other", "1"), all("200"));
+  assert.deepEqual(await ci.onAll("PUT", "other", "1"), all("403 write"));
 
   await asOperator(cluster, n1, "policy", "add", "p, ci, app/, produce");
   assert.deepEqual(await ci.onAll("PUT", "app/a", "1"), all("200"));
@@ -109,7 +110,7 @@ clusterTest("access: rules added on one node apply on all, to keys, lists and wa
   assert.deepEqual(await ci.onAll("GET", "app/none"), all("403 read"));
   assert.equal(await ci.on(n2, "GET", "/v1/cluster/status"), "403 inspect");
   assert.equal(await ci.on(n3, "GET", "/v1/tokens"), "403 admin");
-  assert.deepEqual(await ci.list(n2), []);
+  assert.equal(await ci.on(n2, "GET", "/v1/storage/keys"), "403 read");
 
   await asOperator(cluster, n2, "policy", "add", "p, role:deploy, app/, consume");
   assert.deepEqual(await ci.onAll("GET", "app/a"), all("200"));
@@ -122,7 +123,7 @@ clusterTest("access: rules added on one node apply on all, to keys, lists and wa
   const put = (key: string) => ({ op: "put", key, value: "1" });
   assert.equal(await transact(n1, put("app/c"), { op: "get", key: "app/a" }), "200");
   assert.equal(await transact(n2, put("app/d"), put("other")), "403 write");
-  assert.equal(await transact(n3, { op: "delete-range", prefix: "" }), "403 write");
+  assert.equal(await transact(n3, { op: "delete-range", prefix: "", all: true }), "403 write");
   assert.deepEqual(await ci.list(n2), ["app/a", "app/c"]);
   assert.equal(await transact(n3, { op: "delete-range", prefix: "app/c" }), "200");
 
@@ -201,6 +202,7 @@ clusterTest("access: a watch ends when its token is revoked, on any node", {
 }, async ({ cluster }) => {
   for (const node of cluster.nodes) node.start();
   await cluster.ready();
+  await allowAll(cluster, "role:deploy");
   const [n1, n2] = cluster.nodes as [Node, Node];
   const [ci, other] = [
     await Caller.create(cluster, n1, "ci", "deploy"),
@@ -264,7 +266,7 @@ clusterTest(
     assert.match(textOf(listed.stdout), /p, role:deploy, b, write +policy\.csv:1/);
     assert.match(
       listed.stderr,
-      /n2 still uses the earlier content of its policy files: policy\.csv:2: a prefix/,
+      /n2 still uses the earlier content of its policy files: policy\.csv:2: .* no wildcards/,
     );
 
     write("p, role:deploy, b, write\n");

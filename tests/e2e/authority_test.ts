@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { CURL, ETCDCTL, program } from "../support/needs.ts";
 import { pause, until } from "../support/wait.ts";
+import { allowAll } from "./support/access.ts";
 import { type Cluster, clusterTest, type Node, PATIENT } from "./support/cluster.ts";
 import { ETCDCTL_TIMEOUTS } from "./support/etcd.ts";
 import { type ClientTls, HttpClient } from "./support/http.ts";
@@ -62,6 +63,7 @@ clusterTest("authority: no request fails during renewals and a rotation", {
   n2.start();
   n3.start();
   for (const node of cluster.nodes) await verified(node, () => pemOf(n1));
+  await allowAll(cluster, "web");
   const newClient = async (): Promise<ClientTls> => {
     const pair = await admin(cluster, n1, "ca", "issue", "web");
     const tls = { caCerts: [await admin(cluster, n1, "ca", "show")], cert: pair, key: pair };
@@ -157,6 +159,7 @@ clusterTest("authority: adoption, a join, and clients of others around a rotatio
   await verified(n1, () => pemOf(n1));
   assert.ok(!await n1.isReady(), "by plain HTTP");
   await admin(cluster, n1, "ca", "issue", "web", "--out", "web.pem");
+  await allowAll(cluster, "web");
   n2.join((await admin(cluster, n1, "member", "invite", "n2")).trim());
   await verified(n2, () => pemOf(n1));
 
@@ -206,6 +209,7 @@ clusterTest("authority: invitations end with the certificate that has made them"
   const [node] = cluster.nodes as [Node];
   node.start();
   await verified(node, () => pemOf(node));
+  await allowAll(cluster, "boss");
   // Both certificates have one name, as when one has replaced the other.
   for (const name of ["stolen", "kept"]) {
     const pair = await admin(cluster, node, "ca", "issue", "boss");

@@ -69,7 +69,7 @@ clusterTest("denied: no response contains values that the client may not read", 
 
   // Operations on many items leave it out.
   const anns = ["--token", ann, "--endpoints", cluster.endpoints];
-  const exported = await cluster.keva(["export", ...anns]);
+  const exported = await cluster.keva(["export", "--partial", ...anns]);
   const all = {
     list: await ask(ann, "GET", "/v1/storage/keys?values=true"),
     export: textOf(exported.stdout) + exported.stderr,

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { utf8 } from "../../src/base/mod.ts";
 import { ETCDCTL } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
+import { allowAll } from "./support/access.ts";
 import { type Cluster, clusterTest, PATIENT } from "./support/cluster.ts";
 import { ETCDCTL_TIMEOUTS } from "./support/etcd.ts";
 import { textOf } from "./support/kv.ts";
@@ -159,6 +160,7 @@ clusterTest("etcdctl: a client certificate, or a token as the password", {
   writePair(cluster, "web", certificates.web);
   replaceFile(`${cluster.directory}/ca.pem`, certificates.ca.certificate);
   await cluster.start();
+  await allowAll(cluster, "web", "ci");
   const as = (...flags: string[]) =>
     new Etcdctl(cluster, [`--endpoints=https://${cluster.endpoints}`, "--cacert=ca.pem", ...flags]);
   const created = await cluster.node("n1").client.request("POST", "/v1/tokens", {

@@ -10,6 +10,7 @@ import { ROOT } from "../../tools/paths.ts";
 import { CURL, ETCDCTL } from "../support/needs.ts";
 import { valueOf } from "../support/value_of.ts";
 import { until } from "../support/wait.ts";
+import { allowAll } from "./support/access.ts";
 import { BINARY, clusterTest, type Node } from "./support/cluster.ts";
 import { textOf } from "./support/kv.ts";
 import { output, printed } from "./support/process.ts";
@@ -34,6 +35,7 @@ clusterTest("login: a profile outlives its first node and the first authority", 
     ]);
     return code === 0;
   });
+  await allowAll(cluster, "ann");
   // As that of `keva init`, it knows only the first node.
   const hash = nativeHash();
   const invited = valueOf(parseLoginInvitation(hash, Deno.readTextFileSync(`${home}/invitation`)));

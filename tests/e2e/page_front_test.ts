@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { until } from "../support/wait.ts";
 import { BROWSER, openBrowser } from "./browser/chromium.ts";
+import { allowAll } from "./support/access.ts";
 import { BINARY, type Cluster, clusterTest } from "./support/cluster.ts";
 import { bytesOf } from "./support/kv.ts";
 import { RunningProcess } from "./support/process.ts";
@@ -65,6 +66,7 @@ clusterTest("keva ui: opens the page logged in with a certificate, and outlives 
   needs: [BROWSER],
 }, async ({ cluster }) => {
   await start(cluster);
+  await allowAll(cluster, "web");
   writePair(cluster, "web", certificates.web);
   const { directory, nodes } = cluster;
   const opener = `#!/bin/sh\nenv > variables; printf %s "$*" > next; mv next opened\n`;

@@ -423,9 +423,9 @@ async function catchingUp({ browser, cluster, client }: Stage): Promise<void> {
 }
 
 async function offers({ browser, client, n1 }: Stage): Promise<void> {
+  const { token } = await client.createToken("mine", [], { prefixes: ["mine/"] });
   const { revision } = await client.put("theirs/a", "first");
   await client.put("theirs/a", "second");
-  const { token } = await client.createToken("mine", [], { prefixes: ["mine/"] });
   await client.addPolicy("p, mine, theirs/, read");
   const visit = await Visit.open(browser, n1, "#/keys?prefix=mine/");
   await visit.page.getByLabel("Token").fill(token);
@@ -433,6 +433,10 @@ async function offers({ browser, client, n1 }: Stage): Promise<void> {
   await visit.sees("Revert…\nNew key", "button");
   await visit.go("#/keys");
   await visit.sees("Values\nNew key", "button");
+  await visit.sees("You may read only a part", ".list");
+  await visit.go("#/keys?prefix=hidden/");
+  await visit.sees('the permission "read"', ".list");
+  await visit.sees("You may not watch these keys", ".changes");
   for (const [at, value] of [["", "second"], [`&at=${revision}`, "first"]] as const) {
     await visit.go(`#/keys?prefix=theirs/&key=theirs/a${at}`);
     await visit.sees(value, ".value pre");

@@ -5,6 +5,7 @@ import { connect, type Socket } from "node:net";
 import { limits } from "../../src/base/mod.ts";
 import { CURL } from "../support/needs.ts";
 import { asVersion1, Authority, LOCAL_NAMES, type Pair } from "../support/certificates.ts";
+import { allowAll } from "./support/access.ts";
 import { BINARY, type Cluster, clusterTest, type Node } from "./support/cluster.ts";
 import { HttpClient } from "./support/http.ts";
 import { KEYED, keysFor } from "./support/keys.ts";
@@ -46,6 +47,7 @@ clusterTest("tls: requests with a certificate, with a token, and with neither", 
 }, async ({ cluster }) => {
   write(cluster, first);
   await cluster.start();
+  await allowAll(cluster, "web", "ci");
   const [n1, n2, n3] = cluster.nodes as [Node, Node, Node];
 
   const put = await curl(cluster, n1, KEY, [...WEB, "-X", "PUT", "-d", "hello"]);
@@ -166,6 +168,7 @@ clusterTest("tls: if certificates are required, clients without a valid one are 
 }, async ({ cluster }) => {
   write(cluster, first);
   await cluster.start();
+  await allowAll(cluster, "web");
   const [n1] = cluster.nodes as [Node];
   const { ca } = first;
   assert.equal((await curl(cluster, n1, KEY, WEB)).status, 204);
@@ -229,6 +232,7 @@ clusterTest("tls: a node on a public address starts with keys and required certi
     /everyone who can reach 0\.0\.0\.0:\d+ could read and change everything/,
   );
   await cluster.start();
+  await allowAll(cluster, "web");
   assert.doesNotMatch(n1.running.text, /without encryption|insecure|WARN/);
   assert.equal((await n1.client.request("GET", KEY)).status, 204);
 });
@@ -303,6 +307,7 @@ clusterTest("tls: a certificate is renewed under load without a failed request",
   // Clients keep their certificates, so the nodes have to trust both authorities.
   replaceFile(`${cluster.directory}/ca.pem`, first.ca.certificate + second.ca.certificate);
   await cluster.start();
+  await allowAll(cluster, "web");
   const pids = cluster.nodes.map(({ running }) => running.pid);
   const ledger = new Ledger();
   const load = new Load({ nodes: cluster.nodes, ledger, random });

@@ -1,6 +1,7 @@
 /** Tokens are created, valid and revoked on all nodes of a cluster. */
 
 import assert from "node:assert/strict";
+import { allowAll } from "./support/access.ts";
 import { type Cluster, clusterTest, type Node } from "./support/cluster.ts";
 import { keysFor } from "./support/keys.ts";
 import { textOf } from "./support/kv.ts";
@@ -43,6 +44,7 @@ clusterTest("tokens: creating and revoking one takes effect on all nodes immedia
 }, async ({ cluster }) => {
   await keysFor(cluster);
   await started(cluster);
+  await allowAll(cluster, "role:deploy");
   const [n1, n2, n3] = cluster.nodes as [Node, Node, Node];
   const file = `${n1.data}/operator.token`;
   assert.equal((Deno.statSync(file).mode ?? 0) & 0o777, 0o600);

@@ -108,7 +108,7 @@ export function KeyList({ reader, route, changes, onRevert }: Props): VNode {
         <p class="quiet">{reader.isPaused ? "Not read." : "Reading…"}</p>
       )}
       {items !== undefined && !coversPrefix(read, level.prefix)
-        ? <p class="quiet">You may read only a part of these keys; the others are left out.</p>
+        ? <p class="quiet">You may read only a part of these keys, so the rest is left out.</p>
         : items?.length === 0 && <p class="quiet">There are no keys here.</p>}
       {items !== undefined && items.length > 0 && (
         <ul class="rows" key={`${prefix} ${after}`}>
