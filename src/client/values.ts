@@ -119,7 +119,9 @@ export function bodyOf(value: unknown): { body: Uint8Array; contentType: string 
       'For an empty value, write "". To remove the key, use delete.',
     );
   }
-  return { body: bytesOf(jsonText(value)), contentType: JSON_TYPE };
+  // The step `sum` gives a bigint, whose digits say the same.
+  const text = typeof value === "bigint" ? String(value) : jsonText(value);
+  return { body: bytesOf(text), contentType: JSON_TYPE };
 }
 
 export function invalidValue(message: string, next: string, cause?: unknown): KevaError {

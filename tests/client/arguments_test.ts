@@ -49,13 +49,13 @@ Deno.test("a value that would be stored as something else is refused", async () 
       return this.#id;
     }
   }
-  const noJson = [undefined, NaN, 1n, new Date(), new Map(), new Hidden(), work, Promise.resolve()];
+  const noJson = [undefined, NaN, new Date(), new Map(), new Hidden(), work, Promise.resolve()];
   for (const value of [...noJson, null, "\ud83d", { a: [new Set()] }]) {
     for (const method of ["put", "register", "elect"]) {
       await assertRefused((keva) => keva[method]("k", value), /stored|surrogate/, method);
     }
   }
-  for (const value of [...noJson, Uint8Array.of(1)]) {
+  for (const value of [...noJson, 1n, Uint8Array.of(1)]) {
     await assertRefused((keva) => keva.putJson("k", value), /the value is/);
     await assertRefused((keva) => keva.putJson("k", { a: { b: value } }), /has .* for b/);
     const { fetch, calls } = fakeCluster(new Response(null, { status: 204 }));
