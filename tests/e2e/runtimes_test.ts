@@ -77,9 +77,9 @@ function breakingServer(): Server {
 
 async function runTests(...runner: string[]): Promise<void> {
   await run([...runner, "./service.test.js"]);
-  await withSite(async ({ directory, endpoint, keva, issue }) => {
-    await keva("policy", "add", "p,shop,a,write", "--force");
+  await withSite(async ({ directory, endpoint, allow, issue }) => {
     await issue("shop");
+    await allow("shop");
     const port = freePort();
     const server = breakingServer().listen(port, "127.0.0.1");
     try {
@@ -160,9 +160,9 @@ packageTest(
 );
 
 Deno.test("on Node, a burst of calls shares its TLS connections", () =>
-  withSite(async ({ directory, endpoint, keva, issue }) => {
-    await keva("policy", "add", "p,shop,a,write", "--force");
+  withSite(async ({ directory, endpoint, allow, issue }) => {
     await issue("shop");
+    await allow("shop");
     const program = await forNode(`${import.meta.dirname}/testdata/burst.ts`, directory);
     const connections = Number(
       await run(["node", program, endpoint, directory, `127.0.0.1:${freePort()}`]),
