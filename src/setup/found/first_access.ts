@@ -53,8 +53,8 @@ export async function addInitialAdminPolicy(node: NodeClient): Promise<void> {
   if (only?.rule === ruleText(UPGRADE_RULE) && second === undefined) {
     await client.removePolicy(only.rule, callOptions(node));
   }
-  const { missing, others } = await rulesOf(node);
-  if (others > 0 && (await tokensOf(node)).length > 0) return;
+  const { missing, rules } = await rulesOf(node);
+  if (rules.length > 0 && (await tokensOf(node)).length > 0) return;
   for (const rule of missing) await client.addPolicy(rule, callOptions(node));
 }
 
@@ -63,16 +63,10 @@ async function tokensOf(node: NodeClient) {
   return (await node.client.tokens(callOptions(node))).filter(({ isUser }) => !isUser);
 }
 
-async function rulesOf(
-  node: NodeClient,
-): Promise<{ rules: string[]; missing: string[]; others: number }> {
+async function rulesOf(node: NodeClient): Promise<{ rules: string[]; missing: string[] }> {
   const rules = (await node.client.policy(callOptions(node))).rules
     .flatMap(({ rule }) => FORMER_RULES.get(rule) ?? rule);
-  return {
-    rules,
-    missing: ADMIN_RULES.filter((rule) => !rules.includes(rule)),
-    others: rules.filter((rule) => !ADMIN_RULES.includes(rule)).length,
-  };
+  return { rules, missing: ADMIN_RULES.filter((rule) => !rules.includes(rule)) };
 }
 
 export type RunningFirstNode = NodeClient & {

@@ -377,6 +377,17 @@ Deno.test("init --from and a join restore items, tokens, policy and authority", 
   assert.notEqual(origin ?? authority.origin, authority.origin);
 });
 
+Deno.test("init --from does not give administrators back a rule that was removed", async () => {
+  await using site = new Site();
+  const old = await init(site, machine(1));
+  await logIn(old);
+  await old.client.removePolicy("p, role:admin, *, read");
+  const [rules, backup] = [await rulesOf(old), await backupOf(old.client)];
+  await old.stop();
+  const host = machine(1, { disk: diskWith({ "/shop.snap": backup }) });
+  assert.deepEqual(await rulesOf(await init(site, host, "--from", "/shop.snap")), rules);
+});
+
 Deno.test("init --from that is killed at any step is repeated, and its old tokens get no rights", async () => {
   const cluster = await createTestCluster(1);
   const client = cluster.node("n1").client();
