@@ -3,12 +3,7 @@
 import { Argument, Command } from "@commander-js/extra-typings";
 import { parseRule } from "../../access/mod.ts";
 import { CommandError, latin1Bytes, printableText, usageError } from "../../base/mod.ts";
-import {
-  type PolicyChange,
-  type PolicyRule,
-  type PolicyVerdict,
-  type PolicyView,
-} from "../../client/mod.ts";
+import type { PolicyChange, PolicyRule, PolicyVerdict, PolicyView } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
