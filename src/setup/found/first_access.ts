@@ -21,7 +21,9 @@ import {
 /** The name of the role, and of the first token that has it. */
 export const ADMIN_NAME = "admin";
 const adminRule = (action: string) => `p, role:${ADMIN_NAME}, *, ${action}`;
-const ADMIN_RULES = ["admin", "read", "watch", "write"].map(adminRule);
+const ITEM_RULES = ["read", "watch", "write"].map(adminRule);
+/** The rule for `admin` is added last, so a policy without it may be unfinished. */
+const ADMIN_RULES = [...ITEM_RULES, adminRule("admin")];
 /** The rules that earlier releases wrote, which a backup or a cluster may still have. */
 const FORMER_RULES = new Map([
   [adminRule("consume"), ["read", "watch"].map(adminRule)],
@@ -54,7 +56,8 @@ export async function addInitialAdminPolicy(node: NodeClient): Promise<void> {
     await client.removePolicy(only.rule, callOptions(node));
   }
   const { missing, rules } = await rulesOf(node);
-  if (rules.length > 0 && (await tokensOf(node)).length > 0) return;
+  const isFinished = rules.some((rule) => !ITEM_RULES.includes(rule));
+  if (isFinished && (await tokensOf(node)).length > 0) return;
   for (const rule of missing) await client.addPolicy(rule, callOptions(node));
 }
 
