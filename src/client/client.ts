@@ -114,7 +114,7 @@ import { parseTransactionAnswer, transactionToJson, TXN_ROUTE } from "./txn.ts";
 import { watch, watchMembers } from "./watch.ts";
 import { checkFunction, checkLimits, encodedName, withKeys, withPrefix } from "./arguments.ts";
 import * as known from "./options.ts";
-import { checked } from "./options.ts";
+import { checked, undefinedOption } from "./options.ts";
 import { LiveValue } from "./live.ts";
 import { KeptKey } from "./registration.ts";
 import { Updater } from "./update.ts";
@@ -324,6 +324,7 @@ export class KevaClient {
     given: Partial<FolderListOptions> | Bytes = {},
     more?: ListOptions,
   ): AsyncGenerator<ListEntry, void, void> {
+    if (arguments.length > 0 && arguments[0] === undefined) throw undefinedOption("prefix");
     const rest = typeof given === "string" || isBinary(given) ? { values: true, ...more } : more;
     const options = checked(withPrefix<Partial<FolderListOptions>>(given, rest), known.LIST);
     return list(this.#pageRequests(options), options);
@@ -369,6 +370,7 @@ export class KevaClient {
   async revert(options: RevertOptions): Promise<RevertAnswer> {
     options = checked(withKeys(options, arguments[1]), known.REVERT);
     checkLimits([options.key ?? options.prefix], options.all);
+    if (options.since === undefined) throw undefinedOption("since");
     const resolve = async (at: Moment | undefined) =>
       typeof at === "number" ? at : await this.revision({ ...options, at });
     const [since, until] = [await resolve(options.since), await resolve(options.until)];
@@ -404,6 +406,7 @@ export class KevaClient {
     given: WatchOptions | Bytes = {},
     more?: WatchOptions,
   ): AsyncGenerator<WatchEvent & UntypedReaders, void, void> {
+    if (arguments.length > 0 && arguments[0] === undefined) throw undefinedOption("prefix");
     const options = checked(withKeys(given as WatchOptions | string, more), known.WATCH);
     const { key, transactions = false } = options;
     const { prefix = key ?? "", initial = false, from, timeoutMs = this.#timeoutMs, signal } =
@@ -780,9 +783,8 @@ export class KevaClient {
   }
 
   /** Revokes a token, or the invitation for one. */
-  async revokeToken(nameOrId: string, options: CallOptions = {}): Promise<TokenChange> {
-    const target = `/v1/tokens?name=${encodedName(nameOrId)}`;
-    return await this.#json({ method: "DELETE", target, asOf: new AsOfRevisionHeader() }, options);
+  async revokeToken(nameOrId: string, options: PolicyAddOptions = {}): Promise<TokenChange> {
+    return await this.#revoke("/v1/tokens", nameOrId, options);
   }
 
   /** All rules that apply on the node that answers. */
@@ -817,7 +819,13 @@ export class KevaClient {
   }
 
   /** Limits the data under a prefix. Writes beyond that fail with `quotaExceeded`. */
-  async setQuota(prefix: Bytes, quotaBytes: number, options: CallOptions = {}): Promise<void> {
+  async setQuota(
+    prefix: Bytes,
+    quotaBytes: number,
+    options: CallOptions & { readonly all?: boolean | undefined } = {},
+  ): Promise<void> {
+    options = checked(options, known.QUOTA);
+    checkLimits([prefix], options.all);
     const target = quotaTarget(prefix);
     const about = { target, isRepeatable: true, asOf: new AsOfRevisionHeader() };
     await this.#send({ method: "PUT", ...about, ...jsonRequest({ quotaBytes }) }, options);
@@ -880,9 +888,15 @@ export class KevaClient {
   }
 
   /** Revokes the certificate with this id, or all with this name, and closes their connections. */
-  async revokeCertificate(nameOrId: string, options: CallOptions = {}): Promise<Revocation> {
-    const target = `${CERTIFICATES}?name=${encodedName(nameOrId)}`;
-    return await this.#json({ method: "DELETE", target, asOf: new AsOfRevisionHeader() }, options);
+  async revokeCertificate(nameOrId: string, options: PolicyAddOptions = {}): Promise<Revocation> {
+    return await this.#revoke(CERTIFICATES, nameOrId, options);
+  }
+
+  #revoke<T>(route: string, nameOrId: string, options: PolicyAddOptions): Promise<T> {
+    options = checked(options, known.POLICY);
+    const target = `${route}?name=${encodedName(nameOrId)}`;
+    const about = { target, headers: keepAdmin(options), asOf: new AsOfRevisionHeader() };
+    return this.#json({ method: "DELETE", ...about }, options);
   }
 
   /** Ends live objects, registrations and the search for members. Calls still work afterwards. */

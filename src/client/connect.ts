@@ -98,9 +98,13 @@ function warnOfWait({ message }: Error): void {
 function credentialsInVariables(options: ConnectOptions): Partial<KevaClientOptions> {
   if (options.credentials !== undefined) return {};
   const token = variable("KEVA_TOKEN");
+  const hasOwnToken = (options.token ?? options.tokenFile) !== undefined;
+  if (!hasOwnToken && token && variable("KEVA_TOKEN_FILE")) {
+    throw invalidArgument("KEVA_TOKEN and KEVA_TOKEN_FILE are both set", "Unset one of them.");
+  }
   const hasOwnTls = options.fetch !== undefined;
   const found = {
-    ...(options.token ?? options.tokenFile) === undefined &&
+    ...!hasOwnToken &&
       (token ? { token } : { tokenFile: variable("KEVA_TOKEN_FILE") }),
     ...!hasOwnTls && options.caFile === undefined && { caFile: variable("KEVA_CACERT") },
     ...!hasOwnTls && options.certFile === undefined &&

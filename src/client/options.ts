@@ -12,7 +12,10 @@ export type Names<T> = { readonly [Name in T extends unknown ? keyof T : never]:
 /** Marks checked options. A copy has it too, so one method can hand its options on to another. */
 const CHECKED = Symbol("checked");
 
-/** Returns the options, or throws if there is an unknown one. One that is undefined counts as absent. */
+/** Without any option of such a group, a call reaches further, so they must not all be undefined. */
+const LIMITS = [["ifRevision"], ["job"], ["key", "prefix", "start", "end"]];
+
+/** Returns the options, or throws if there is an unknown one, or an undefined limit. */
 export function checked<T extends object>(options: T, known: NoInfer<Names<T>>): T {
   const type = typeNameOf(options);
   if (type !== "Object") {
@@ -26,8 +29,24 @@ export function checked<T extends object>(options: T, known: NoInfer<Names<T>>):
   // An instance of a class may have options as getters, which a spread would drop.
   const copy: Record<PropertyKey, unknown> = { [CHECKED]: true };
   for (const name in known) if (name in options) copy[name] = options[name as keyof T];
+  for (const group of LIMITS) {
+    const named = group.find((name) => name in copy);
+    if (named && group.every((name) => copy[name] === undefined)) throw undefinedOption(named);
+  }
   return copy as T;
 }
+
+export function undefinedOption(name: string): Error {
+  return invalidArgument(
+    `${name} is undefined`,
+    ADVICE[name] ?? "Give it a value, or leave it out.",
+  );
+}
+
+const ADVICE: Record<string, string> = {
+  ifRevision: "Give 0 for a key that must not exist, or leave it out for no condition.",
+  since: "Give the revision or time to go back to.",
+};
 
 function adviceFor(known: object): string {
   return `Give an object with some of these: ${Object.keys(known).sort().join(", ")}.`;
@@ -83,6 +102,7 @@ export const LOCK = { ...ELECT, ...names("value") };
 export const TOKEN = { ...CALL, ...names("prefixes", "readOnly", "quotaBytes", "lifetimeMs") };
 export const INVITE = { ...CALL, ...names("roles", "ttlMs", "lifetimeMs") };
 export const POLICY = { ...CALL, ...names("keepAdmin") };
+export const QUOTA = { ...CALL, ...names("all") };
 export const FINISH_ROTATION = { ...CALL, ...names("force") };
 export const ISSUE = { ...CALL, ...names("ttlMs") };
 export const CLIENT = {

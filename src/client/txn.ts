@@ -2,6 +2,7 @@
 
 import { base64, bytesFromJsonField, pickLeaseOrExpiry } from "./json_fields.ts";
 import type {
+  Bytes,
   Transaction,
   TransactionAnswer,
   TransactionCheck,
@@ -50,15 +51,18 @@ function encoded(operation: TransactionCheck | TransactionStep): Record<string, 
   return fields;
 }
 
-/** A limit that is empty or undefined would widen the range, unless a prefix bounds it. */
+/** A limit that is empty or missing would widen the range, unless a prefix bounds it. */
 function withCheckedRange(operation: TransactionCheck | TransactionStep): object {
   if (!("op" in operation) || operation.op !== "delete-range") return operation;
   const { all, ...step } = operation;
-  const given = (["prefix", "start", "end"] as const).filter((name) => name in step);
-  if (!step.prefix?.length) checkLimits(given.map((name) => step[name]), all);
+  // "keva txn" passes steps on as they are in JSON.
+  const limits = step as Partial<Record<string, Bytes>>;
+  const has = (name: string) => Boolean((limits[name] ?? limits[`${name}Base64`])?.length);
+  const isBounded = has("prefix") || (has("start") && has("end"));
+  if (!isBounded) checkLimits([undefined], all);
   // Nodes before 0.5.0 refuse the field, so it is sent only where it is needed.
   const hasEmpty = Object.values(step).some((limit) => limit?.length === 0);
-  return all && hasEmpty ? { ...step, all } : step;
+  return all && (hasEmpty || !isBounded) ? { ...step, all } : step;
 }
 
 function resultOf(result: Record<string, unknown>): TransactionResult {

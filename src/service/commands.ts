@@ -194,9 +194,7 @@ export class Commands {
       // The effect "none" would tell clients that they may send it again with another key.
       return err({ code: "resultErased", effect: "unknown", detail, ...replayed });
     }
-    const isApplied = outcome.kind === "writeApplied" || outcome.kind === "transactionApplied" ||
-      outcome.kind === "actionApplied";
-    if (value.kind === "repeated" && isApplied && outcome.revision < (caller.since ?? 0)) {
+    if (value.kind === "repeated" && isOfFormerHolder(outcome, caller)) {
       const detail = "A former holder of this name has sent a request with this key.";
       return err({ code: "idempotencyKeyReused", effect: "unknown", detail });
     }
@@ -350,4 +348,11 @@ export function callerScopedIdempotencyKey(
   idempotencyKey: string,
 ): string {
   return `${shortName ?? name ?? ""}\n${idempotencyKey}`;
+}
+
+/** Whether a remembered request was applied before the name of `caller` existed. */
+export function isOfFormerHolder(outcome: Outcome, { since = 0 }: Caller): boolean {
+  const isApplied = outcome.kind === "writeApplied" || outcome.kind === "transactionApplied" ||
+    outcome.kind === "actionApplied";
+  return isApplied && outcome.revision < since;
 }

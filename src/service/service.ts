@@ -49,7 +49,7 @@ import { Passwords } from "./auth/passwords.ts";
 import { Users } from "./auth/users.ts";
 import { Policies, type PoliciesOptions } from "./auth/policies.ts";
 import { Tokens, type TokensOptions } from "./auth/tokens.ts";
-import { callerScopedIdempotencyKey, Commands } from "./commands.ts";
+import { callerScopedIdempotencyKey, Commands, isOfFormerHolder } from "./commands.ts";
 import { type Answer, readFailure, refusal, REFUSALS, type ServiceError } from "./errors.ts";
 import { HistoryService } from "./history/history_service.ts";
 import { KeyWatch } from "./watch/key_watch.ts";
@@ -494,7 +494,7 @@ export class Service {
     const { state } = this.#replica;
     const name = callerScopedIdempotencyKey(caller, idempotencyKey);
     const found = state.request(name);
-    if (found === undefined) {
+    if (found === undefined || isOfFormerHolder(found.outcome, caller)) {
       return ok({ state: "notSeen", forgottenMs: state.requestsForgottenMs(name) });
     }
     const { outcome, timeMs: atMs } = found;

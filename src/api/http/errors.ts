@@ -72,7 +72,7 @@ const TABLE = {
   tokenExists: row(
     409,
     "The name of the token is taken",
-    "Choose another name. Revoking the token frees it, but shuts out whoever uses that token.",
+    "Choose another name, or revoke this one with all its credentials and rules.",
   ),
   loginRefused: row(
     403,
@@ -83,7 +83,7 @@ const TABLE = {
   policyLocksOut: row(
     409,
     "The change would shut out who makes it",
-    "Add another rule for yourself first. With --force the change is made anyway, and you cannot undo it.",
+    "Get another rule or credential first. With --force the change is made anyway, and you cannot undo it.",
   ),
   quotaMissing: row(404, "The prefix has no quota", "See keva quota list for those that have one."),
   policyMissing: row(

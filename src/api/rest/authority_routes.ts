@@ -5,6 +5,7 @@ import { limits } from "../../base/mod.ts";
 import { jsonRoute, schemaValidatedBody } from "../http/define_route.ts";
 import { ADMIN_CHANGE_ERRORS, READ_ERRORS, type Route } from "../http/route.ts";
 import { asOfHeader, flag, optionalTextParameter, required } from "./parameters.ts";
+import { changeHeaders } from "./policy_routes.ts";
 
 const TTL_MS_MIN = 1000;
 const TTL_MS_DEFAULT = 365 * 86_400_000;
@@ -124,7 +125,7 @@ export const authorityRoutes: readonly Route[] = [
       "Revokes a client certificate on all nodes, and closes its connections. A name ends " +
       "with all its certificates, its token and its rules.",
     permission: "admin",
-    headers: asOfHeader,
+    headers: changeHeaders,
     query: {
       name: required(
         optionalTextParameter("An id, or a name for all that have it.", "web"),
@@ -144,7 +145,7 @@ export const authorityRoutes: readonly Route[] = [
           leases: z.int().optional(),
         }),
     },
-    errors: [...CHANGE_ERRORS, "certificateMissing"],
+    errors: [...CHANGE_ERRORS, "certificateMissing", "policyLocksOut"],
     run: ({ service, caller, query, options }) =>
       service.authority.revoke(caller, query.name, options),
   }),

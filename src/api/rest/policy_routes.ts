@@ -33,7 +33,7 @@ const verdict = () => ({
 });
 
 // Options are sent as headers, because older nodes refuse unknown query parameters.
-const changeHeaders = {
+export const changeHeaders = {
   ...asOfHeader,
   "Keva-Keep-Admin": {
     ...textParameter(

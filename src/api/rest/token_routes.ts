@@ -6,6 +6,7 @@ import { jsonRoute, mapOk, schemaValidatedBody } from "../http/define_route.ts";
 import { ADMIN_CHANGE_ERRORS, READ_ERRORS, type Route, WRITE_ERRORS } from "../http/route.ts";
 import { certificates } from "./authority_routes.ts";
 import { asOfHeader, optionalTextParameter, required } from "./parameters.ts";
+import { changeHeaders } from "./policy_routes.ts";
 
 const named = () => ({
   name: z.string(),
@@ -113,9 +114,9 @@ export const tokenRoutes: readonly Route[] = [
     summary: "Revoke a token, or all that has its name",
     description:
       "Ends a name on all nodes, with its token, invitation, certificates and rules. An id " +
-      "ends only that token or invitation, and the rules if the name has no other credential.",
+      "ends only that credential, and the name if it has no other valid one.",
     permission: "admin",
-    headers: asOfHeader,
+    headers: changeHeaders,
     query: {
       name: required(
         optionalTextParameter("The name or the id of the token.", "ci"),
@@ -132,7 +133,7 @@ export const tokenRoutes: readonly Route[] = [
           certificates: certificates().optional(),
         }),
     },
-    errors: [...ADMIN_CHANGE_ERRORS, "tokenMissing", "upgradeIncomplete"],
+    errors: [...ADMIN_CHANGE_ERRORS, "tokenMissing", "upgradeIncomplete", "policyLocksOut"],
     run: ({ service, caller, query, options }) =>
       service.auth.tokens.revoke(caller, query.name, options),
   }),

@@ -4,7 +4,7 @@ import { Argument, Command, InvalidArgumentError, Option } from "@commander-js/e
 import { limits, printableText, usageError } from "../../base/mod.ts";
 import type { CertificateList, CertificateView, Rotation } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { reportRevocation } from "../io/access_change.ts";
+import { reportRevocation, revokeOwnOption } from "../io/access_change.ts";
 import { connect } from "../connect/connect.ts";
 import { printNotice, reportUnconfirmedNodes } from "../io/messages.ts";
 import { clientCommand, durationMs, timeoutOption } from "../io/options.ts";
@@ -140,11 +140,14 @@ function revokeCommand(context: Context) {
         new Argument("<name>", 'the name or id, as "keva ca list" shows them'),
       ),
     )
+    .addOption(revokeOwnOption())
     .addOption(timeoutOption())
     .addHelpText("after", REVOKE_EPILOGUE)
     .action(async (nameOrId, options) => {
       const client = await connect(context, options);
-      const { revoked, ...change } = await client.revokeCertificate(nameOrId);
+      const { revoked, ...change } = await client.revokeCertificate(nameOrId, {
+        keepAdmin: !options.force,
+      });
       context.stdout.write(revokedText(revoked));
       if (change.tokenId) printNotice(context, `revoked its token or invitation ${change.tokenId}`);
       reportRevocation(context, change, "certificate");

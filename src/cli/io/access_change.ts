@@ -1,9 +1,14 @@
 /** Tells what else a change of a credential has added or ended. */
 
+import { Option } from "@commander-js/extra-typings";
 import { shellWord } from "../../base/mod.ts";
 import type { TokenChange } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { printNotice, reportUnconfirmedNodes } from "./messages.ts";
+
+export function revokeOwnOption() {
+  return new Option("--force", "do it even if you are using that credential");
+}
 
 export function reportCreation(context: Context, change: TokenChange): void {
   const { rules = [], rulesOfName = [], pending } = change;

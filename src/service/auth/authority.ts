@@ -175,14 +175,19 @@ export class AuthorityService {
   }
 
   /** Revokes the certificate with this id, or else ends the name of a certificate. */
-  revoke(caller: Caller, nameOrId: string, options: AdminOptions): Answer<Revocation> {
+  revoke(
+    caller: Caller,
+    nameOrId: string,
+    { keepAdmin, ...options }: AdminOptions & { readonly keepAdmin?: boolean },
+  ): Answer<Revocation> {
     return this.#change(caller, { action: "ca revoke", ...options }, async (change) => {
       const all = storedCertificates(this.#options.replica);
       const byId = all.find(({ id }) => id === nameOrId.toLowerCase());
       const found = byId ?? all.find(({ name }) => name === nameOrId);
       const missing = refusal("certificateMissing", "No certificate has this name or id.");
       if (found === undefined) return err(missing);
-      const request = { ...change, name: holderOf(found), id: byId?.id, missing };
+      const kept = keepAdmin ? caller : undefined;
+      const request = { ...change, name: holderOf(found), id: byId?.id, missing, kept };
       const ended = await revoke({ ...this.#options, log: this.#parts.log }, request);
       if (!ended.ok) return ended;
       const { certificates: revoked = [], ...rest } = ended.value;

@@ -133,6 +133,8 @@ export class GuardedAccess implements Access {
     // The token may have been revoked since `identify`, above all during a watch.
     if (!this.#authentication.isCurrent(caller)) return REVOKED;
     if (caller.roles.includes(OPERATOR_ROLE)) return NO_POLICY;
+    // A certificate of an external CA cannot be deleted, so only its name can be refused.
+    if (caller.since === 0 && this.#policy.isRevoked(caller.name ?? "")) return NAME_REVOKED;
     const permissions = this.#policy.permissions();
     if (!permissions.ok || permissions.value === null) return permissions;
     return caller.name === null ? err(NO_CREDENTIALS) : permissions;
@@ -142,6 +144,12 @@ export class GuardedAccess implements Access {
 const NO_POLICY = ok(null);
 const REVOKED = err(
   refusal("unauthenticated", "The token of this caller was revoked, or has expired."),
+);
+const NAME_REVOKED = err(
+  refusal(
+    "unauthenticated",
+    "The name in this certificate was revoked; an administrator can admit it by adding a rule for it.",
+  ),
 );
 
 function contains(outer: KeyRange, { start, end }: KeyRange): boolean {

@@ -213,7 +213,9 @@ export class Policies {
     };
     if (token) add("token", token.check.roles, hasTokenExpired(replica, name));
     if (login) add("invitation", login.check.roles, checkInvitationUsable(login, replica) !== null);
-    if (certificates.length > 0) {
+    if (credentials.length + certificates.length === 0 && acceptsCertificates) {
+      if (policy.isRevoked(name)) add("certificate", [], true);
+    } else if (certificates.length > 0) {
       add("certificate", [], certificates.every(({ expiresMs }) => expiresMs < clock.wallTime()));
     }
     const { allowed, by, roles: considered } = credentials.find((one) => one.allowed) ??

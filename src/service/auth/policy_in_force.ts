@@ -41,6 +41,7 @@ import {
 } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import { refusal, type ServiceError } from "../errors.ts";
+import { ENDED, NAMES } from "./names.ts";
 
 /** Reads the rules from the files. */
 export type PolicyFilesLoader = () => Result<readonly RuleWithLocation[], string>;
@@ -95,6 +96,7 @@ export class PolicyInForce {
   readonly #loaded = Promise.withResolvers<void>();
   #fileRules: readonly RuleWithLocation[] = [];
   #storedRules: readonly WithRevision<RuleRecord>[] = [];
+  #endedAt = new Map<string, Revision>();
   #isUpgraded = false;
   #isEnforced: boolean | undefined;
   #evaluator: RuleEvaluator | null = null;
@@ -156,6 +158,16 @@ export class PolicyInForce {
     const stored = this.#storedRules.filter(({ rule }) => isRuleAbout(rule, name));
     const isInFile = this.#fileRules.some(({ rule }) => isRuleAbout(rule, name));
     return isInFile || stored.length === 0 ? 0 : Math.min(...stored.map((one) => one.revision));
+  }
+
+  /** Whether a name was revoked while rules stayed that apply to it, and has got no rule since. */
+  isRevoked(name: string): boolean {
+    this.#follow();
+    const endedAt = this.#endedAt.get(name);
+    return endedAt !== undefined &&
+      !this.#storedRules.some(({ rule, revision }) =>
+        revision > endedAt && isRuleAbout(rule, name)
+      );
   }
 
   /**
@@ -255,6 +267,8 @@ export class PolicyInForce {
       isEnforced === this.#isEnforced && isUpgraded === this.#isUpgraded;
     this.#isUpgraded = isUpgraded;
     this.#storedRules = stored;
+    const ended = NAMES.all(replica.state).filter(({ since }) => since === ENDED);
+    this.#endedAt = new Map(ended.map(({ name, revision }) => [name, revision]));
     this.#isEnforced = isEnforced;
     // Casbin is loaded in advance, so that no request fails when the policy comes into force.
     if (isEnforced !== undefined || required) void this.#load();

@@ -15,13 +15,14 @@ import {
 import type { Check, Mutation, Revision, Write } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import type { TokenChange } from "../../wire/mod.ts";
+import type { Caller } from "../access.ts";
 import { type AdminChangeContext, OUTDATED_REQUEST_ERROR } from "../admin_gate.ts";
 import { type Answer, refusal, type ServiceError } from "../errors.ts";
 import { waitUntilApplied } from "../record_change.ts";
 import { updateAccess } from "./audit.ts";
 import { CERTIFICATES, certificateView } from "./authority_records.ts";
 import { planFormerOwner } from "./former_owners.ts";
-import { LOGINS } from "./login_records.ts";
+import { checkInvitationUsable, hasTokenExpired, LOGINS } from "./login_records.ts";
 import {
   credentialsOf,
   ENDED,
@@ -43,6 +44,8 @@ type Options = {
   readonly policy?: PolicyInForce | undefined;
   /** Whether every client must authenticate. */
   readonly required?: boolean | undefined;
+  /** Whether clients may use certificates of an external CA, which are not stored here. */
+  readonly acceptsCertificates?: boolean | undefined;
 };
 
 type Request = AdminChangeContext & {
@@ -50,6 +53,8 @@ type Request = AdminChangeContext & {
   /** Ends only the credential with this id. */
   readonly id?: string | undefined;
   readonly by: string | null;
+  /** A caller whose own credential must stay. */
+  readonly kept?: Caller | undefined;
   /** The error if there is nothing to end. */
   readonly missing: ServiceError;
 };
@@ -62,19 +67,30 @@ const ROOT_NEEDED = refusal(
   'The user root is needed until "etcdctl auth disable".',
 );
 
+const OWN_CREDENTIAL = refusal(
+  "policyLocksOut",
+  "This would revoke the credential that you are using.",
+);
+
 export async function revoke(options: Options, request: Request): Answer<TokenChange> {
-  const { replica, policy, required } = options;
+  const { replica, policy, required, acceptsCertificates } = options;
   const { state } = replica;
   const { name, asOf, missing } = request;
   const held = credentialsOf(replica, name);
-  const ended = select(held, request);
+  const named = select(held, request);
+  // Expired credentials must not keep a name and its rules for the next holder.
+  const isLast = countOf(named) > 0 && !hasValidBesides(options, held, named);
+  const ended = isLast ? select(held, { asOf }) : named;
+  if (request.kept && includes(ended, request.kept)) return err(OWN_CREDENTIAL);
   const endsName = countOf(ended) === countOf(held);
   const role = ended.token && roleSubject(roleOfToken(name, ended.token.check.id));
   const isOwn = (rule: Rule) =>
     (endsName && isRuleAbout(rule, name)) || (rule.kind === "permission" && rule.subject === role);
   const own = RULES.all(state).filter(({ rule }) => isOwn(rule));
   const record = NAMES.get(state, name);
-  const isLeftOver = own.length > 0 || (record !== undefined && record.since !== ENDED);
+  const inFiles = policy?.fileRules.filter(({ rule }) => isRuleAbout(rule, name)) ?? [];
+  const isLeftOver = own.length > 0 || (record !== undefined && record.since !== ENDED) ||
+    (acceptsCertificates && inFiles.length > 0 && record === undefined);
   if (countOf(held) === 0 && !isLeftOver) return err(missing);
   // A delayed request must not end what was made after it was sent.
   if (countOf(ended) === 0 && (!endsName || own.some(({ revision }) => revision > asOf))) {
@@ -91,7 +107,7 @@ export async function revoke(options: Options, request: Request): Answer<TokenCh
   const guard = policy ? policy.guardRemoval(fitting.map(({ name }) => name)) : [];
   if (guard === null && countOf(ended) === 0) return err(LAST_RULES);
   const removed = guard === null ? [] : fitting;
-  const staying = [...own.slice(removed.length), ...endsName ? policy?.fileRules ?? [] : []]
+  const staying = [...own.slice(removed.length), ...endsName ? inFiles : []]
     .map(({ rule }) => rule).filter((rule) => isRuleAbout(rule, name));
 
   const write = (more: readonly Mutation[]) =>
@@ -107,7 +123,8 @@ export async function revoke(options: Options, request: Request): Answer<TokenCh
         "of" in failed && failed.of === "token" ? missing : OUTDATED_REQUEST_ERROR,
     }, request);
   const forgotten = endsName && record ? [NAMES.delete(name)] : [];
-  const ending = staying.length > 0 ? storeName(replica, name, ENDED) : forgotten;
+  const keepsRules = staying.length > 0 || (acceptsCertificates && policy?.hasUpgradeRule);
+  const ending = keepsRules ? storeName(replica, name, ENDED) : forgotten;
   let changed = await write([
     ...endsName ? ending : keepNames(replica, [name]),
     ...ended.token || endsName ? formerOwner(options, name, ended) : [],
@@ -137,7 +154,7 @@ export const LAST_RULES = refusal(
 /** The credentials that the request names, and that are not newer than it. */
 function select(
   { token, login, certificates }: HeldCredentials,
-  request: Request,
+  request: Pick<Request, "id" | "asOf">,
 ): HeldCredentials {
   const isMeant = (id: string, revision: Revision) =>
     revision <= request.asOf && id === (request.id ?? id);
@@ -146,6 +163,23 @@ function select(
     login: login && isMeant(login.check.id, login.revision) ? login : undefined,
     certificates: certificates.filter(({ id, revision }) => isMeant(id, revision)),
   };
+}
+
+function hasValidBesides(
+  { replica, clock }: Options,
+  { token, login, certificates }: HeldCredentials,
+  named: HeldCredentials,
+): boolean {
+  if (token && !named.token && !hasTokenExpired(replica, token.name)) return true;
+  if (login && !named.login && checkInvitationUsable(login, replica) === null) return true;
+  return certificates.some((one) =>
+    !named.certificates.includes(one) && one.expiresMs >= clock.wallTime()
+  );
+}
+
+function includes({ token, certificates }: HeldCredentials, caller: Caller): boolean {
+  return (token !== undefined && token.check.id === caller.token) ||
+    certificates.some(({ fingerprint }) => fingerprint === caller.fingerprint);
 }
 
 function countOf({ token, login, certificates }: HeldCredentials): number {

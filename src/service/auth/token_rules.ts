@@ -64,6 +64,10 @@ export function roleOfToken(name: string, id: string): string {
   return `${name.slice(0, ROLE_LENGTH_MAX - id.length - 1)}.${id}`;
 }
 
+export function isRoleOfToken(role: string): boolean {
+  return /\.[0-9a-f]{12}$/.test(role);
+}
+
 /** The rules for a new token with prefixes. */
 export function planAddTokenRules(
   options: TokenRulesOptions,

@@ -44,12 +44,15 @@ import {
 } from "./login_records.ts";
 import { waitUntilApplied } from "../record_change.ts";
 import { updateAccess } from "./audit.ts";
+import { CERTIFICATES } from "./authority_records.ts";
+import { holderOf } from "./names.ts";
 import { planNewCredential } from "./new_credential.ts";
 import { revoke } from "./revocation.ts";
 import { checkPolicyEnforced } from "./upgrade_rule.ts";
 import {
   checkLimitsHold,
   EMPTY_POLICY_RULES_WRITE,
+  isRoleOfToken,
   planAddTokenRules,
   roleOfToken,
   rulesOfName,
@@ -187,24 +190,28 @@ export class Tokens {
     });
   }
 
-  /** Ends a name with all its credentials and rules, or only the token or invitation with an id. */
+  /** Ends a name with all its credentials and rules, or only the credential with an id. */
   revoke(
     caller: Caller,
     nameOrId: string,
-    options: AdminOptions = {},
+    { keepAdmin, ...options }: AdminOptions & { readonly keepAdmin?: boolean } = {},
   ): Answer<TokenChange> {
     const { gate, replica } = this.#options;
     return gate.change(caller, { action: "token revoke", ...options }, (bounds) => {
-      const all = [...TOKENS.all(replica.state), ...LOGINS.all(replica.state)];
+      const all = [
+        ...[...TOKENS.all(replica.state), ...LOGINS.all(replica.state)]
+          .map(({ name, check }) => ({ name, id: check.id })),
+        ...CERTIFICATES.all(replica.state).map((one) => ({ name: holderOf(one), id: one.id })),
+      ];
       const byId = all.some(({ name }) => name === nameOrId)
         ? undefined
-        : all.find(({ check }) => check.id === nameOrId);
+        : all.find(({ id }) => id === nameOrId);
       const spelled = parseCallerName(nameOrId);
       const name = byId?.name ?? (spelled.ok ? spelled.value : undefined);
       const missing = refusal("tokenMissing", "No token has this name or id.");
       if (name === undefined) return Promise.resolve(err(missing));
-      const request = { ...bounds, name, id: byId?.check.id, by: caller.name, missing };
-      return revoke(this.#options, request);
+      const request = { ...bounds, name, id: byId?.id, by: caller.name, missing };
+      return revoke(this.#options, { ...request, kept: keepAdmin ? caller : undefined });
     });
   }
 
@@ -240,7 +247,7 @@ function otherQuotaError(prefix: Uint8Array): ServiceError {
 }
 
 export function nameTakenError(replica: Replica, name: string): ServiceError {
-  const advice = hasTokenExpired(replica, name) ? " It has expired; revoke it first." : "";
+  const advice = hasTokenExpired(replica, name) ? " It has expired." : "";
   return refusal("tokenExists", `There is a token named ${name} already.${advice}`);
 }
 
@@ -270,6 +277,8 @@ const NAMES = "1 to 64 letters, digits and . _ @ -, the first a letter or a digi
 export function checkNameAndRoles(name: string, roles: readonly string[]): string | null {
   if (!isTokenOrRoleName(name)) return `The name of a token is ${NAMES}.`;
   if (!roles.every(isTokenOrRoleName)) return `The name of a role is ${NAMES}.`;
+  const own = roles.find(isRoleOfToken);
+  if (own !== undefined) return `The role ${own} belongs to one token, and ends with it.`;
   if (new Set(roles).size < roles.length) return "A role is given twice.";
   return roles.length > limits.rolesPerTokenMax
     ? `A token has at most ${limits.rolesPerTokenMax} roles.`

@@ -86,7 +86,7 @@ Deno.test(
       for (const rule of [...rules, "p, next, a/, read"]) await keva("policy", "add", rule);
       assert.match(
         (await keva("token", "list")).stdout,
-        /\ncarl +\w{12} +web,ops .* 3\ncarl +\(certificate\) +ops .* 2\nnext +\(only rules\) .* 1\n$/,
+        /\ncarl +\w{12} +web,ops .* 3\ncarl +\w{16} \(certificate\) +ops .* 2\nnext +\(only rules\) .* 1\n$/,
       );
       const { stdout } = await keva("token", "list", "carl");
       assert.deepEqual(stdout.split("RULE\n")[1]?.trim().split("\n").sort(), rules);
@@ -158,7 +158,7 @@ laptopTest(
       async () => /\nci .* expired /.test(await laptop.ok(["token", "list"])),
     );
     assert.match(await laptop.fails(["list", "--token-file", "ci"]), /This token has expired/);
-    assert.match(await laptop.fails(create("1d")), /It has expired; revoke it first/);
+    assert.match(await laptop.fails(create("1d")), /It has expired.* revoke/);
     await laptop.ok(["token", "revoke", "ci"]);
     await laptop.ok(create("60h"));
     await laptop.ok(["list", "--token-file", "ci"]);
@@ -181,12 +181,9 @@ laptopTest(
   },
 );
 
-laptopTest("revoking one's own token says how to get back in", async ({ cluster, laptop }) => {
+laptopTest("one's own token is revoked only with --force", async ({ cluster, laptop }) => {
   await laptop.logIn(cluster, "ann");
-  await laptop.ok(["token", "create", "ci", "-o", "ci"]);
-  assert.doesNotMatch((await laptop.keva(["token", "revoke", "ci"])).stderr, /your own/);
-  assert.match(
-    (await laptop.keva(["token", "revoke", "ann"])).stderr,
-    /own token.*operator\.token/,
-  );
+  assert.match(await laptop.fails(["token", "revoke", "ann"]), /you are using.*--force/s);
+  await laptop.ok(["token", "revoke", "ann", "--force"]);
+  assert.match(await laptop.fails(["token", "list"]), /no such token/);
 });

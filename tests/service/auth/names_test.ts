@@ -43,6 +43,40 @@ Deno.test("an id ends one credential, and the rules only with the last one", asy
   assert.equal(errorOf(await tokens.revoke(OPERATOR, "carl")).code, "tokenMissing");
 });
 
+Deno.test("a name ends with its last valid certificate", async () => {
+  const { certificate, allow, may, clock, tokens } = await secureService();
+  await certificate("carl");
+  await allow(...ADMIN);
+  await clock.advance(2 * DAY_MS);
+  const { id } = await certificate("carl");
+  assert.equal(valueOf(await tokens.revoke(OPERATOR, id)).certificates?.length, 2);
+  assert.ok(!may((await certificate("carl")).caller(), "admin"));
+});
+
+for (const options of [{ level: 4 }, { file: { text: "p, outside, *, read" } }]) {
+  const by = "file" in options ? "a policy file" : "the upgrade";
+  Deno.test(`a revoked name from another CA loses what ${by} grants it`, async () => {
+    const site = await secureService({ ...options, acceptsCertificates: true });
+    const { access, allow, may, tokens, policies } = site;
+    if (!("file" in options)) await site.upgrade();
+    const outside = valueOf(access.identify({ authorization: null, certified: "outside" }));
+    await allow("p, outside, *, write, deny");
+    assert.ok(may(outside, "read"));
+    valueOf(await tokens.revoke(OPERATOR, "outside"));
+    assert.deepEqual([may(outside, "read"), may(outside, "write")], [false, false]);
+    const question = { name: "outside", roles: [], action: "read", key: utf8("k") } as const;
+    assert.ok(!valueOf(await policies.test(OPERATOR, question)).allowed);
+    await allow("p, outside, *, watch");
+    assert.ok(may(outside, "watch"));
+  });
+}
+
+Deno.test("no token gets the role of another one, which would end with that", async () => {
+  const { token, tryToken } = await secureService();
+  const { roles } = await token("web", { prefixes: ["app/"] });
+  assert.match(errorOf(await tryToken("web-2", { roles: [...roles] })).detail, /one token/);
+});
+
 Deno.test("a name with any characters ends by either spelling", async () => {
   const { certificate, allow, rules, tokens } = await secureService();
   for (const spelling of ["Doe, Zoë", "Doe%2C Zoë"]) {
@@ -146,6 +180,8 @@ Deno.test("a new holder gets no answer that was stored for the former one", asyn
   valueOf(await put());
   valueOf(await tokens.revoke(OPERATOR, "ci"));
   assert.equal(errorOf(await put()).code, "idempotencyKeyReused");
+  valueOf(await tokens.revoke(OPERATOR, "ci"));
+  assert.equal(valueOf(await service.request(await token("ci"), "one")).state, "notSeen");
 });
 
 Deno.test("Policies.test() judges each credential as its request would be", async () => {

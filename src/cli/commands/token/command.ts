@@ -35,7 +35,7 @@ import {
   timeoutOption,
 } from "../../io/options.ts";
 import { printSecret, secretOutputFileOption } from "../../io/secret_output.ts";
-import { reportCreation, reportRevocation } from "../../io/access_change.ts";
+import { reportCreation, reportRevocation, revokeOwnOption } from "../../io/access_change.ts";
 import { checkPrefixReach, rawPrefixOption } from "../../io/prefix_reach.ts";
 import { roughDuration, tokenListCommand } from "./list.ts";
 import { withCompletionKind } from "../../io/value_kind.ts";
@@ -67,8 +67,8 @@ Examples:
 const NAME = "at most 64 letters, digits and . _ @ -";
 
 const REVOKE_EPILOGUE = `
-A name ends with its token, invitation, certificates and rules. An id ends only that token or
-invitation, and the rules if the name has no other credential. When the command has ended, all
+A name ends with its token, invitation, certificates and rules. An id ends only that credential,
+and the name if it has no other valid one. When the command has ended, all
 reachable nodes refuse them. It lists the nodes that have not confirmed this.
 
 Examples:
@@ -197,24 +197,17 @@ function revokeCommand(context: Context) {
         new Argument("<name>", 'the name or id, as "keva token list" shows them'),
       ),
     )
+    .addOption(revokeOwnOption())
     .addOption(timeoutOption())
     .addHelpText("after", REVOKE_EPILOGUE)
     .action(async (nameOrId, options) => {
       const client = await connect(context, options);
-      const revoked = await client.revokeToken(nameOrId);
+      const revoked = await client.revokeToken(nameOrId, { keepAdmin: !options.force });
       context.stdout.write(`revoked ${printableText(revoked.name)}\n`);
       for (const { id } of revoked.certificates ?? []) {
         printNotice(context, `revoked its certificate ${id}`);
       }
       reportRevocation(context, revoked, "token");
-      const error = await client.tokens().then(() => null, (error: unknown) => error);
-      if (error instanceof KevaError && error.code === "unauthenticated") {
-        warn(
-          context,
-          "this was your own token; another administrator can create a new one, and so can the " +
-            "operator.token in the data directory of a node",
-        );
-      }
     });
 }
 

@@ -98,9 +98,9 @@ async function readRows(
     if (!hasNoAuthority) throw error;
     return { certificates: [] };
   });
-  const certified = certificates.map(({ name, expiresMs }) => {
+  const certified = certificates.map(({ name, expiresMs, id: own }) => {
     const spelled = callerNameFromCommonName(name);
-    const id = "(certificate)";
+    const id = `${own} (certificate)`;
     return { name: spelled.ok ? spelled.value : name, id, roles: [], endsAtMs: expiresMs };
   });
   const held = new Set([...tokens, ...certified, ...invitations].map(({ name }) => name));
