@@ -81,7 +81,8 @@ async function serve(context: HostContext, serving: Serving): Promise<void> {
     timeoutMs: STOP_TIMEOUT_MS + (hooks.beforeStop?.timeoutMs ?? 0),
   });
   try {
-    const options = { config, ports, log, keys, tls, outside, ...hooks.isBrief && { http: false } };
+    const founding = hooks.isBrief && { http: false, getsFirstPolicy: true };
+    const options = { config, ports, log, keys, tls, outside, ...founding };
     const started = await context.startNode({ ...options, autopilot: hooks.autopilot });
     if (!started.ok) throw failure(started.error.reason, started.error.isPermanent);
     const node = started.value;

@@ -117,7 +117,7 @@ export class KevaNode {
       planUpgrade: (state, level) =>
         planUpgradeRule(state, level, {
           hash: ports.hash,
-          hasPolicyFiles: config.access.policy.length > 0,
+          hasOtherPolicy: config.access.policy.length > 0 || options.getsFirstPolicy === true,
           acceptsCertificates: config.tls?.clientCa !== undefined,
         }),
       clusterName: config.cluster.name,

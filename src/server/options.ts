@@ -26,6 +26,8 @@ export type KevaNodeOptions = {
   readonly threads?: unknown;
   /** If false, the node opens no port for clients, and is used only through `KevaNode.client()`. */
   readonly http?: boolean;
+  /** Set while a cluster is founded, so that an empty policy of its backup grants nothing. */
+  readonly getsFirstPolicy?: boolean;
   /** Set by `keva replica`. `tend` is called with the started node, whose type is not public. */
   readonly autopilot?: { readonly needsTwoVoters?: boolean; tend(node: object): void } | undefined;
 };

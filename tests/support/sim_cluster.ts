@@ -222,7 +222,7 @@ export class SimCluster {
       version: "test",
       levelMax: this.levelMax.get(id) ?? LEVELS.max,
       planUpgrade: (state, level) =>
-        planUpgradeRule(state, level, { hash, hasPolicyFiles: false, acceptsCertificates: false }),
+        planUpgradeRule(state, level, { hash, hasOtherPolicy: false, acceptsCertificates: false }),
       clusterName: "sim",
       members,
       mayFound: this.mayFound && !isOfJoinedNode,

@@ -15,7 +15,8 @@ import { TOKENS } from "./token_text.ts";
 
 type Settings = {
   readonly hash: Hash;
-  readonly hasPolicyFiles: boolean;
+  /** Whether rules come from policy files, or from the founding of the cluster. */
+  readonly hasOtherPolicy: boolean;
   /** Whether clients may use certificates of an external CA, whose names are unknown here. */
   readonly acceptsCertificates: boolean;
 };
@@ -23,7 +24,7 @@ type Settings = {
 /** What to write together with the raise of `state` to `level`. */
 export function planUpgradeRule(state: KvState, level: number, settings: Settings): Write {
   const isRaised = state.level < IDENTITY_FORMAT_LEVEL && level >= IDENTITY_FORMAT_LEVEL;
-  const hasPolicy = settings.hasPolicyFiles || RULES.names(state).length > 0 ||
+  const hasPolicy = settings.hasOtherPolicy || RULES.names(state).length > 0 ||
     ENFORCEMENT.get(state) !== undefined;
   const hasClients = settings.acceptsCertificates ||
     TOKENS.names(state).length + CERTIFICATES.names(state).length > 0;

@@ -1,6 +1,5 @@
 /** Adds a cluster's first policy and makes the invitations of `keva init`, idempotently. */
 
-import { ruleText, UPGRADE_RULE } from "../../access/mod.ts";
 import { hostAndPort, isWildcard, locationText, sleep } from "../../base/mod.ts";
 import {
   type KevaClient,
@@ -44,17 +43,12 @@ export function allowsLogin({ access, tls }: Config): boolean {
 
 /**
  * Adds the policy rules for the role admin, unless a restored backup brought both tokens and rules.
- * Tokens alone are not enough: they may be from a cluster that needed no credentials, so they do
- * not keep the access that an upgrade gives them.
+ * Tokens alone are not enough: they may be from a cluster that needed no credentials.
  */
 export async function addInitialAdminPolicy(node: NodeClient): Promise<void> {
   const { client } = node;
   // Enables the newest data format, in case a crash kept the new cluster from doing so itself.
   await client.finishUpgrade(callOptions(node));
-  const [only, second] = (await client.policy(callOptions(node))).rules;
-  if (only?.rule === ruleText(UPGRADE_RULE) && second === undefined) {
-    await client.removePolicy(only.rule, callOptions(node));
-  }
   const { missing, rules } = await rulesOf(node);
   const isFinished = rules.some((rule) => !ITEM_RULES.includes(rule));
   if (isFinished && (await tokensOf(node)).length > 0) return;

@@ -28,7 +28,7 @@ import { StoredBackup } from "../../support/stored_backup.ts";
 import { valueOf } from "../../support/value_of.ts";
 import { CONFIG } from "../backup_on_disk.ts";
 import { keva } from "../fake_context.ts";
-import { writeFile } from "../machines.ts";
+import { machine, Site, writeFile } from "../machines.ts";
 
 const hash = nativeHash();
 const CHANGES = `${BACKUPS}/changes`;
@@ -279,4 +279,18 @@ Deno.test("an empty policy of before an upgrade stays open only while the rule f
   assert.deepEqual((await restore(disk, BACKUPS, "--at", at)).rules, []);
   await change([withoutRule(ruleText(UPGRADE_RULE))]);
   assert.deepEqual((await restore(disk, BACKUPS, "--at", at)).rules, [READ]);
+});
+
+Deno.test("init --from keeps the rule of an upgrade, so that no application is locked out", async () => {
+  const { disk, change } = await started();
+  await change([token("app")]);
+  await change([rule(ruleText(UPGRADE_RULE))]);
+  disk.remove("keva.toml");
+  disk.makeDirectory("/dev");
+  writeFile(disk, "/dev/null", "");
+  await using site = new Site();
+  const founder = site.start(machine(1, { disk }), "init", "--from", BACKUPS, "--nodes", "1");
+  await founder.line(/serves/);
+  const verdict = await founder.client.testPolicy({ name: "app", action: "write", key: "k" });
+  assert.equal(verdict.by?.rule, ruleText(UPGRADE_RULE));
 });

@@ -78,7 +78,7 @@ export async function secureService(options: Options = {}) {
       access.check(caller, action, action === "admin" ? undefined : utf8(key)) === null,
     async upgrade() {
       const { state } = replica;
-      const settings = { hash, hasPolicyFiles: file !== undefined, acceptsCertificates };
+      const settings = { hash, hasOtherPolicy: file !== undefined, acceptsCertificates };
       const rule = planUpgradeRule(state, LEVELS.max, settings);
       await replica.execute(raiseLevelCommand(state.records("setting"), LEVELS.max, rule), 0);
     },
