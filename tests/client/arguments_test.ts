@@ -69,14 +69,15 @@ Deno.test("a value that would be stored as something else is refused", async () 
 });
 
 Deno.test("an empty or missing prefix destroys nothing, unless all is set", async () => {
-  const ranges = [{ prefix: "" }, { start: "" }, { start: "a", end: undefined }];
+  const ranges = [{ prefix: "" }, { start: "" }, { start: "a", end: undefined }, { start: "a" }];
   for (const range of [...ranges, { prefix: new Uint8Array() }]) {
     const steps = [{ op: "delete-range", ...range }];
     await assertRefused((keva) => keva.txn({ then: steps }), /empty or missing/);
     await assertRefused((keva) => keva.txn({ else: steps }), /empty or missing/);
   }
   for (const name of ["", undefined]) {
-    await assertRefused((keva) => keva.revert({ prefix: name, since: 1 }), /empty or missing/);
+    await assertRefused((keva) => keva.revert({ prefix: name, since: 1 }), /missing|undefined/);
+    await assertRefused((keva) => keva.setQuota(name, 1), /empty or missing/);
     for (const method of ["revokeLeasesOf", "revokeLease", "revokeToken", "removeMember"]) {
       await assertRefused((keva) => keva[method](name), /empty or missing/, method);
     }
@@ -89,6 +90,21 @@ Deno.test("an empty or missing prefix destroys nothing, unless all is set", asyn
   assert.deepEqual(then, [{ op: "delete-range", prefix: "", all: true }]);
 });
 
+Deno.test("an undefined limit does not widen a call", async () => {
+  const calls: ((keva: any) => unknown)[] = [
+    (keva) => keva.put("k", "v", { ifRevision: undefined }),
+    (keva) => keva.delete("k", { ifRevision: undefined }),
+    (keva) => keva.list(undefined),
+    (keva) => keva.list({ prefix: undefined }),
+    (keva) => keva.watch(undefined),
+    (keva) => keva.watch({ key: undefined }),
+    (keva) => keva.history({ key: undefined }),
+    (keva) => keva.revert({ prefix: "a/", since: 1, job: undefined }),
+    (keva) => keva.revert({ prefix: "a/" }),
+  ];
+  for (const call of calls) await assertRefused(call, /is undefined/);
+});
+
 Deno.test("connect takes no other cluster or token for a missing one", async () => {
   const { fetch, calls } = fakeCluster();
   const rest = { fetch, waitMs: 0, discover: false };
@@ -99,8 +115,10 @@ Deno.test("connect takes no other cluster or token for a missing one", async () 
     await assert.rejects(connect(rest), /KEVA_ENDPOINTS is empty/);
     const options = { ...rest, endpoints: ["https://h"], token: undefined };
     await assert.rejects(connect(options as any), /token is undefined/);
+    Deno.env.set("KEVA_TOKEN_FILE", "of-reader");
+    await assert.rejects(connect({ ...rest, endpoints: ["https://h"] }), /both set/);
   } finally {
-    for (const name of ["KEVA_ENDPOINTS", "KEVA_TOKEN"]) Deno.env.delete(name);
+    for (const name of ["KEVA_ENDPOINTS", "KEVA_TOKEN", "KEVA_TOKEN_FILE"]) Deno.env.delete(name);
   }
   assert.deepEqual(calls, []);
 });

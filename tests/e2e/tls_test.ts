@@ -95,6 +95,11 @@ clusterTest("tls: requests with a certificate, with a token, and with neither", 
   // Rules apply to names in certificates as they do to names of tokens.
   const operator = ["--token-file", `${n1.data}/operator.token`];
   const at = ["--endpoints", `localhost:${n1.userPort}`];
+  for (const name of ["web", "ci"]) {
+    for (const action of ["consume", "write"]) {
+      await keva("policy", "remove", `p, ${name}, *, ${action}`, ...operator, ...at);
+    }
+  }
   const rule = await keva("policy", "add", "p, web, app/, produce", ...operator, ...at);
   assert.equal(rule.code, 0, rule.stderr);
   const asked = async (node: Node, key: string, args: readonly string[]) => {

@@ -183,9 +183,11 @@ function rangeOf(step: Fields): StepRequest {
   const prefix = optionalBytes(step, "prefix");
   const start = optionalBytes(step, "start");
   const end = optionalBytes(step, "end");
-  const given = [prefix, start, end].filter((one) => one !== undefined);
-  if (step["all"] !== true && (given.length === 0 || given.some(({ length }) => length === 0))) {
-    throw new InvalidField('its prefix or range is missing or empty; "all": true allows that.');
+  const limits = prefix === undefined ? [start, end] : [prefix, start ?? prefix, end ?? prefix];
+  if (step["all"] !== true && !limits.every((limit) => limit?.length)) {
+    throw new InvalidField(
+      'its prefix, start or end is missing or empty; "all": true allows that.',
+    );
   }
   return { kind: "deleteRange", prefix: prefix ?? EMPTY, start, end };
 }

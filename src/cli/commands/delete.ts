@@ -19,6 +19,7 @@ import {
 import { failIfPartial } from "../io/partial.ts";
 import { checkPrefixReach, rawPrefixOption } from "../io/prefix_reach.ts";
 import { checkUndoFits, planUndo, type UndoPlan, type UndoScope } from "../history/undo_plan.ts";
+import { withProfileFlag } from "../io/connection_flags.ts";
 
 const EPILOGUE = `
 Deleting a key that does not exist succeeds. With --prefix, all items are removed in one
@@ -61,7 +62,12 @@ export function deleteCommand(context: Context) {
         const client = await connect(context, options);
         const plan = await planUndo(context, client);
         const scope = await checkUndo(context, client, { prefix, plan });
-        const target = { prefix, flags: options, asJob: plan.asJob, scope };
+        const target = {
+          prefix,
+          flags: withProfileFlag(context, options),
+          asJob: plan.asJob,
+          scope,
+        };
         if (options.dryRun) {
           checkWritable(context, plan.permissions, { selections: [{ prefix }], dryRun: true });
           return await listKeys(context, client, { prefix, ...options.json && { json: true } });

@@ -76,7 +76,12 @@ export function diffCommand(context: Context) {
         );
       };
       if (backup === undefined) {
-        const span = { since: since ?? 0, until, job, onPartial: noteIfPartial(context) };
+        const span = {
+          since: since ?? 0,
+          until,
+          ...job && { job },
+          onPartial: noteIfPartial(context),
+        };
         for await (const one of client.diff({ ...selection, ...span, consistency, values: true })) {
           await visit(one);
         }

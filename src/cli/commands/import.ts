@@ -47,6 +47,7 @@ import {
 } from "../io/options.ts";
 import {
   allKeysOption,
+  checkPrefixGiven,
   checkPrefixReach,
   rawPrefixOption,
   type ReachFlags,
@@ -60,6 +61,7 @@ import {
   undoScopeOf,
 } from "../history/undo_plan.ts";
 import { clashesOf } from "../formats/import_clashes.ts";
+import { withProfileFlag } from "../io/connection_flags.ts";
 
 const EPILOGUE = `
 With --prefix, FILE is a directory or a file of .env, JSON, YAML or TOML. Nested names are joined by
@@ -151,7 +153,7 @@ export function importCommand(context: Context) {
 
 const PARTLY_STORED = "some changes may be stored; run it again to store the rest";
 const NEEDS_PREFIX =
-  'say where the keys go, as with --prefix app/, or with --prefix "" for the top';
+  'say where the keys go, as with --prefix app/, or with --prefix "" --all for the top';
 
 function parallelFrom(text: string): number {
   const count = wholeNumberParser("It must be a whole number.")(text);
@@ -186,6 +188,7 @@ async function importConfiguration(
   const given = parsePrefix(prefixText, {});
   const prefix = options.rawPrefix ? given : asFolder(given);
   if (options.prune) checkPrefixReach(prefix, options);
+  else checkPrefixGiven(prefix, options);
   const { readImportSource } = await import("../formats/configuration.ts");
   const source = await readImportSource(context, {
     file,
@@ -254,7 +257,7 @@ async function importChanges(
   const revisions: number[] = [];
   const progress = { revisions, isInDoubt: false };
   const scope = fits ? undoScopeOf(plan, { prefix }, { areKeysReadable: unseen === 0 }) : "none";
-  const target = { prefix, flags: options, asJob, scope };
+  const target = { prefix, flags: withProfileFlag(context, options), asJob, scope };
   const doubtful = () => inDoubt(writesAt(revisions), plan);
   await runInterruptibly(
     context,
@@ -316,7 +319,7 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
     prefix: folder ?? EMPTY,
     scope: undoScopeOf(plan, { prefix: folder ?? EMPTY }, { areKeysReadable }),
     leased,
-    flags: options,
+    flags: withProfileFlag(context, options),
     asJob: plan.asJob,
   });
   const beforeExit = () => printUndo(context, target(), inDoubt(written, plan));

@@ -143,6 +143,7 @@ function envCommand(context: Context) {
         KEVA_ENDPOINTS: endpoints,
         KEVA_CACERT: cacert,
         KEVA_TOKEN: token,
+        KEVA_TOKEN_FILE: undefined,
         ETCDCTL_ENDPOINTS: endpoints,
         ETCDCTL_CACERT: cacert,
         ETCDCTL_USER: `keva:${token}`,

@@ -54,7 +54,7 @@ function setCommand(context: Context) {
     .action(async (text, bytes, options) => {
       const prefix = prefixOf(text, options);
       checkPrefixReach(prefix, { ...options, all: text === "*" });
-      await (await connect(context, options)).setQuota(prefix, bytes);
+      await (await connect(context, options)).setQuota(prefix, bytes, { all: true });
       context.stdout.write(`set the quota of ${shown(prefix)} to ${bytesText(bytes)}\n`);
     });
 }

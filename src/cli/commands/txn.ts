@@ -98,8 +98,10 @@ function checkDeletedRanges(transaction: Transaction, flags: ReachFlags): void {
     if (flags.all) Object.assign(step, { all: true });
     const [prefix, start, end] = ["prefix", "start", "end"].map((name) => bytesIn(step, name));
     if (prefix) checkPrefixReach(prefix, flags);
-    else if (!flags.all && (start?.length === 0 || end?.length === 0)) {
-      throw usageError("a delete-range has an empty start or end; name a key, or add --all");
+    else if (!flags.all && !(start?.length && end?.length)) {
+      throw usageError(
+        "a delete-range has an empty or missing start or end; name a key, or add --all",
+      );
     }
   }
 }

@@ -274,13 +274,12 @@ async function withProfile(
   given: ClusterConnectionSettings,
   { options, profile, others, configured, first }: Selection,
 ): Promise<ClusterConnectionSettings> {
-  const named = options.profile ?? context.env["KEVA_PROFILE"];
   const local = configured === null ? undefined : await configuredTrust(context, given, first);
   const unpinned = { ...given, ...local };
   if (profile === undefined || (local && !isOfSameCluster(local.trust, profile))) return unpinned;
   const secret = new Secret(profile.token);
-  // With a client certificate, the profile's token is sent only if the user named the profile.
-  const own = given.trust?.own === undefined || named !== undefined ? secret : undefined;
+  // A node ignores the certificate of a request that has a token.
+  const own = given.trust?.own === undefined ? secret : undefined;
   const followed = new FollowedProfile(context, profile);
   const stored = {
     profile: followed,

@@ -64,7 +64,10 @@ export function tokenFromFlagsOrEnv(context: Context, options: TokenFlags): Secr
   }
   if (token !== undefined) return checked("--token", token);
   const { KEVA_TOKEN } = context.env;
-  if (tokenFile === undefined && KEVA_TOKEN !== undefined) return checked("KEVA_TOKEN", KEVA_TOKEN);
+  if (tokenFile === undefined && KEVA_TOKEN !== undefined) {
+    if (!("KEVA_TOKEN_FILE" in context.env)) return checked("KEVA_TOKEN", KEVA_TOKEN);
+    throw usageError("KEVA_TOKEN and KEVA_TOKEN_FILE are both set; unset one of them");
+  }
   const path = tokenPath(context, options);
   return path === undefined ? undefined : readToken(context.ports.disk, path);
 }

@@ -80,9 +80,26 @@ class FileOutput implements ExportWriter {
   }
 
   async finish(): Promise<void> {
+    if (this.#offset === 0 && this.#replacesItems()) {
+      throw new CommandError(
+        `there are no items to export, so ${printableText(this.#path)} stays as it is; ` +
+          "check the prefix, or delete the file",
+      );
+    }
     await this.#file.sync();
     this.#close();
     this.#context.ports.disk.rename(this.#unfinished, this.#path);
+  }
+
+  #replacesItems(): boolean {
+    const { disk } = this.#context.ports;
+    if (!disk.exists(this.#path)) return false;
+    const file = disk.open(this.#path, "read");
+    try {
+      return file.size() > 0;
+    } finally {
+      file.close();
+    }
   }
 
   abandon(): void {

@@ -63,7 +63,13 @@ export async function revertFromHistory(
   // The node may have the item of a single key at a revision from before its history.
   const since = target.key && typeof to === "number" ? to : await client.revision({ at: to });
   const { flags: _, ...keys } = target;
-  const span = { ...keys, since, until: await client.revision({ at: from }), job, conflicts };
+  const span = {
+    ...keys,
+    since,
+    until: await client.revision({ at: from }),
+    conflicts,
+    ...job && { job },
+  };
   const preview = newPreview(how);
   for await (const one of differences(how, span)) {
     if (await preview.add(one) && !dryRun) await held.add(one);

@@ -32,7 +32,7 @@ export async function planUndo(
   prefix?: Uint8Array,
 ): Promise<UndoPlan> {
   try {
-    const room = await client.historyRoom({ prefix });
+    const room = await client.historyRoom(prefix && { prefix });
     const asJob = jobFrom(ports.random.bytes(4));
     return { ...room, ...room.hasJobs && { asJob }, permissions: await client.permissions() };
   } catch (error) {

@@ -1,6 +1,7 @@
 /** Repeats a run's connection flags in a command that it suggests, or that could change another cluster. */
 
 import { shellWord } from "../../base/mod.ts";
+import type { Context } from "../context.ts";
 
 const FLAGS = {
   endpoints: "--endpoints",
@@ -20,4 +21,12 @@ export function connectionWords(options: ConnectionFlags): string[] {
     const value = options[name as keyof typeof FLAGS];
     return value === undefined ? [] : [flag, shellWord(value)];
   });
+}
+
+/** Adds the profile of `KEVA_PROFILE`, as a printed command may be run without that variable. */
+export function withProfileFlag<T extends ConnectionFlags>({ env }: Context, options: T): T {
+  // The flag would make the command ignore these variables.
+  const hasOthers = Object.keys(env).some((name) => /^KEVA_(ENDPOINTS|TOKEN|CACERT)/.test(name));
+  const isNamed = (options.profile ?? options.workingDirectory) !== undefined;
+  return hasOthers || isNamed ? options : { ...options, profile: env["KEVA_PROFILE"] };
 }

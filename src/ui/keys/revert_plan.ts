@@ -59,7 +59,7 @@ export async function readRevertPlan(
   const room = await client.historyRoom({ signal }).catch(() => undefined);
   const asJob = room?.hasJobs ? jobFrom(crypto.getRandomValues(new Uint8Array(4))) : undefined;
   const request = {
-    job: form.job,
+    ...form.job && { job: form.job },
     asJob,
     prefix,
     since,

@@ -224,7 +224,7 @@ laptopTest(
     writeFile(laptop.disk, "web.pem", "");
     const certified = ["put", "a", "1", "--cert", "web.pem", "--key", "web.pem"];
     assert.match(await laptop.fails(certified), /neither a token nor/);
-    await laptop.ok([...certified, "--profile", "keva"]);
+    assert.match(await laptop.fails([...certified, "--profile", "keva"]), /neither a token nor/);
   },
 );
 
@@ -389,4 +389,14 @@ laptopTest("keva login names --endpoints also if a firewall drops its packets", 
   const login = ["login", await site.invite(cluster, "ann"), "--timeout", "0.1"];
   site.fetchTrusting = () => (_, init) => silence(init?.signal as AbortSignal);
   assert.match(await laptop.fails(login), /did not answer.*give that with --endpoints/s);
+});
+
+laptopTest("variables choose no token by chance, and an undo names their profile", async (test) => {
+  const { cluster, laptop } = test;
+  await laptop.logIn(cluster, "ann");
+  await laptop.ok(["put", "app/a", "1"]);
+  const both = await laptop.keva(["get", "app/a"], { KEVA_TOKEN: "a", KEVA_TOKEN_FILE: "b" });
+  assert.match(both.stderr, /both set/);
+  const { stderr } = await laptop.keva(["delete", "--prefix", "app/"], { KEVA_PROFILE: "keva" });
+  assert.match(stderr, /keva revert app\/ .*--profile keva/);
 });

@@ -56,6 +56,7 @@ test("a slip is refused before anything has changed", async (keva, client) => {
     ["import", /has no keys/],
     ["import --format env --prefix shop/", /has no keys/, "# nothing\n"],
     ["import --format env --prefix --dry-run", /--prefix has no value/, "A=1"],
+    ['import --format env --prefix ""', /add --all/, "A=1"],
     ['import --format env --prefix "" --prune', /add --all/, "A=1"],
     ["import --format env --prefix shop- --prune", /add --raw-prefix/, "A=1"],
     ["delete --prefix shop", /write shop\/ for that folder/],
@@ -67,7 +68,8 @@ test("a slip is refused before anything has changed", async (keva, client) => {
     ['revert shop/ --to 1h --job "" --yes', /--job is empty/],
     ["txn", /add --raw-prefix/, deletion({ prefix: "shop" })],
     ["txn", /add --all/, deletion({ prefixBase64: "" })],
-    ["txn", /empty start or end/, deletion({ start: "", end: "z" })],
+    ["txn", /start or end/, deletion({ start: "", end: "z" })],
+    ["txn", /start or end/, deletion({ start: "shop" })],
     ["quota set shop 1KiB", /add --raw-prefix/],
     ['get --prefix ""', /prefix is empty/],
     ['export ""', /add --all/],
@@ -84,6 +86,13 @@ test("a slip is refused before anything has changed", async (keva, client) => {
     assert.deepEqual([exit > 0, stdout], [true, ""], line);
   }
   assert.deepEqual([await client.revision(), await itemsOf(client)], [revision, ITEMS]);
+});
+
+test("an export without items replaces no file that has some", async (keva) => {
+  assert.equal((await keva("export sohp/ --file @empty")).exit, 0);
+  await keva("export shop/ --file @nightly");
+  assert.match((await keva("export sohp/ --file @nightly")).stderr, /nightly stays as it is/);
+  assert.match((await keva("import @nightly")).stderr, /keva revert shop\//);
 });
 
 test("raw prefixes and all keys can be asked for, and their undo works", async (keva, client) => {

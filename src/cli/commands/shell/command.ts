@@ -67,8 +67,9 @@ function environment(context: Context, command: Command): Readonly<Record<string
     const name = option.attributeName();
     const value: unknown = command.getOptionValue(name as never);
     if (typeof value !== "string") continue;
-    // KEVA_TOKEN takes precedence over KEVA_TOKEN_FILE, so `--token-file` must unset it.
+    // A command refuses both variables together.
     if (name === "tokenFile") delete env["KEVA_TOKEN"];
+    if (name === "token") delete env["KEVA_TOKEN_FILE"];
     env[`--${option.name()}`] = value;
     env[`KEVA_${option.name().replaceAll("-", "_").toUpperCase()}`] = value;
   }
