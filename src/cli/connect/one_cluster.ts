@@ -6,8 +6,10 @@
 import { catchCommandError, CommandError } from "../../base/mod.ts";
 import { KevaClient, KevaError } from "../../client/mod.ts";
 import type { Config } from "../../config/mod.ts";
+import { DEV_CONFIG_FILE, hasConfigFile } from "../../host/mod.ts";
 import type { Context } from "../context.ts";
 import { listedClusters } from "./configured_nodes.ts";
+import { DEV_DIRECTORY } from "./dev_config.ts";
 import { atNode, localNodes, nodeAsChoice, urlsOf } from "./local_connection.ts";
 import { type Choice, isOfService, twoClustersError } from "./local_nodes.ts";
 import type { Profile } from "./profiles.ts";
@@ -28,7 +30,8 @@ export async function requireOneCluster(
   // A node whose files cannot be used is not meant, and the files here hide the machine's service.
   const found = catchCommandError(() => localNodes(context));
   const nodes = (found.ok ? found.value : [])
-    .filter((node) => listed.length === 0 || !isOfService(node.workingDirectory));
+    .filter((node) => listed.length === 0 || !isOfService(node.workingDirectory))
+    .filter((node) => !isOfDev(context, node));
   const known = new Set(first.urls);
   for (const other of [...others, ...nodes.map(ofNode)]) {
     const { urls, origin } = other.urls.some((url) => known.has(url)) || other.node === undefined
@@ -39,6 +42,12 @@ export async function requireOneCluster(
     if (!isSame) throw twoClustersError(first, other);
     for (const url of urls) known.add(url);
   }
+}
+
+/** Also one that was removed or is down. Unlike those of `keva init`, they have no TLS. */
+function isOfDev(context: Context, { workingDirectory, tls }: Config): boolean {
+  return tls === undefined && workingDirectory.startsWith(`${DEV_DIRECTORY}/`) &&
+    hasConfigFile(context, DEV_CONFIG_FILE);
 }
 
 function ofProfile({ name, endpoints, members, origin }: Profile): Candidate {
