@@ -32,7 +32,7 @@ import type {
 export type ValueKeeper = (value: Uint8Array) => Promise<() => Promise<Uint8Array>>;
 
 export type RevertCalls = KeyCalls & {
-  historyRoom(options: CallOptions & { prefix: Bytes | undefined }): Promise<HistoryRoom>;
+  historyRoom(options: CallOptions & { prefix?: Bytes }): Promise<HistoryRoom>;
   permissions(options: CallOptions): Promise<KeyPermissions>;
 };
 

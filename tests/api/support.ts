@@ -128,12 +128,17 @@ export class Harness {
     return answer;
   }
 
-  /** Makes a token without a request, and returns its text. */
+  /** Makes a token that may do everything, without a request, and returns its text. */
   async token(name: string): Promise<string> {
     const { service, clock, operatorToken } = this;
     const operator = valueOf(service.identify({ authorization: `Bearer ${operatorToken}` }));
-    const created = service.auth.tokens.create(operator, { name, roles: [] }, {});
+    const created = service.auth.tokens.create(operator, { name, roles: ["all"] }, {});
     await clock.settle();
+    for (const action of ["admin", "consume", "write"]) {
+      // It is refused if the rule exists, or if the node is open to all.
+      void service.auth.policies.add(operator, `p, role:all, *, ${action}`);
+      await clock.settle();
+    }
     return valueOf(await created).token.reveal();
   }
 

@@ -31,7 +31,9 @@ Deno.test("KevaClient.list() returns the same folders from new nodes, old nodes 
     await fc.assert(
       fc.asyncProperty(folderKeys, folderQueries, sizes, async (keys, query, size) => {
         const puts = keys.map((key) => ({ op: "put", key, value: key } as const));
-        await cluster.client().txn({ then: [{ op: "delete-range", start: "\0" }, ...puts] });
+        await cluster.client().txn({
+          then: [{ op: "delete-range", start: "\0", all: true }, ...puts],
+        });
         const { start, end, after, ...rest } = query;
         const bounds = { ...start && { start }, ...end && { end }, ...after && { after } };
         for (const oldFrom of [Infinity, 0, 1]) {

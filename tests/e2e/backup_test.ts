@@ -193,12 +193,13 @@ clusterTest("tokens and policy are valid after a restore, and what was revoked i
   const admin = new Operator(cluster, n1);
   const operator = `--token-file ${n1.data}/operator.token`;
   await admin.type(`keva token create admin ${operator} > admin.token`);
+  await admin.type(`keva policy add "p, admin, *, admin" ${operator}`);
   await admin.type("export KEVA_TOKEN_FILE=admin.token");
   for (const name of ["reader", "revoked"]) {
     await admin.type(`keva token create ${name} --role read > ${name}.token`);
   }
   await admin.type("keva token revoke revoked");
-  for (const rule of ["p, admin, *, admin", "p, admin, *, write", "p, role:read, app/, read"]) {
+  for (const rule of ["p, admin, *, write", "p, role:read, app/, read"]) {
     await admin.type(`keva policy add "${rule}"`);
   }
   await admin.type("keva put app/a 1");

@@ -5,7 +5,6 @@ import { isSingleBinary } from "../../tools/build.ts";
 import { ROOT } from "../../tools/paths.ts";
 import { machineNeed, program, succeeds } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
-import { freePort } from "../support/ports.ts";
 import { BINARY, type Cluster, clusterTest } from "./support/cluster.ts";
 import { KEYED, keygen, keysFor } from "./support/keys.ts";
 import { addNode, member } from "./support/members.ts";
@@ -108,7 +107,8 @@ clusterTest("containers: signals end a command that is process 1, whatever it wa
     return (await process.end()).code;
   };
   await shell(cluster, "mkfifo pipe");
-  const nobody = ["-e", `127.0.0.1:${freePort()}`, "--timeout", "600"];
+  using silent = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const nobody = ["-e", `127.0.0.1:${silent.addr.port}`, "--timeout", "600"];
   const cases = [
     [["get", "a", ...nobody], "SIGTERM", 143],
     [["get", "a", ...nobody], "SIGINT", 130],

@@ -89,7 +89,8 @@ clusterTest("denied: no response contains values that the client may not read", 
     new Watching(node, bot, "initial=true"), // May watch everything, but read nothing.
   ];
   try {
-    await until("all watch", () => watches.every(({ isOpen }) => isOpen));
+    await until("all are answered", () => watches.every(({ status }) => status > 0));
+    assert.deepEqual(watches.map(({ status }) => status), [200, 403, 200, 200, 403]);
     await store("app/secret/pin", "hunter2 again");
     await store("app/end", "the end");
     const [everything, , fromFirst, resumed] = watches as [Watching, Watching, Watching, Watching];
@@ -107,7 +108,7 @@ clusterTest("denied: no response contains values that the client may not read", 
 /** The raw text of a watch. */
 class Watching {
   text = "";
-  isOpen = false;
+  status = 0;
   readonly parameters: string;
   readonly #ending = new AbortController();
 
@@ -127,7 +128,7 @@ class Watching {
 
   async #run(url: string, headers: Record<string, string>): Promise<void> {
     const response = await fetch(url, { headers, signal: this.#ending.signal });
-    this.isOpen = response.status === 200;
+    this.status = response.status;
     for await (const bytes of response.body ?? []) this.text += textOf(bytes);
   }
 }

@@ -53,7 +53,9 @@ clusterTest("npm's etcd3: keys, watches, leases, locks, transactions and an elec
   await cluster.start();
   const { data, endpoint } = cluster.node("n1");
   const operator = ["--token-file", `${data}/operator.token`, "--endpoints", endpoint];
-  const token = textOf((await cluster.keva(["token", "create", "js", ...operator])).stdout).trim();
+  const token = textOf(
+    (await cluster.keva(["token", "create", "js", "--prefix", "*", ...operator])).stdout,
+  ).trim();
   const program = await forNode(`${PROGRAMS}/npm_etcd3.ts`, cluster.directory);
   const args = [program, token, ...cluster.nodes.map(({ endpoint }) => endpoint)];
   assert.equal(await printed("node", { args }), "3");

@@ -4,6 +4,7 @@
  */
 
 import assert from "node:assert/strict";
+import { allowAll } from "./support/access.ts";
 import { BINARY, type Cluster, clusterTest, type Node } from "./support/cluster.ts";
 import { forgeSnapshot } from "./support/forge.ts";
 import { authorise, KEYED } from "./support/keys.ts";
@@ -127,6 +128,7 @@ clusterTest("docs/manual_security.md: clients with certificates, their first tok
   writePair(cluster, "web", web);
   replaceFile(`${cluster.directory}/ca.pem`, ca.certificate);
   await cluster.start();
+  await allowAll(cluster, "web", "new", "role:admin");
   const [n1] = cluster.nodes as [Node];
   assert.equal((await put(n1.client, bytesOf("greeting"), bytesOf("hello"))).effect, "done");
   const admin = new Operator(cluster, n1);

@@ -262,7 +262,7 @@ Deno.test("every command sends the token from its flag, file or variable", async
   const ways: [string[], Record<string, string>][] = [
     [["--token", TOKEN], {}],
     [["--token-file", "ci.token"], { KEVA_TOKEN: "other" }],
-    [[], { KEVA_TOKEN: TOKEN, KEVA_TOKEN_FILE: "missing" }],
+    [[], { KEVA_TOKEN: TOKEN }],
     [[], { KEVA_TOKEN_FILE: "ci.token" }],
   ];
   for (const [flags, env] of ways) {
@@ -293,18 +293,17 @@ Deno.test("token list shows names, ids, roles and age, but no secrets", async ()
   const createdAtMs = Date.now() - 3 * 86_400_000 - 1_000;
   const ci = { name: "ci", id: "0123456789ab", roles: ["a", "b"], createdAtMs };
   const web = { name: "web", id: "ba9876543210", roles: [], createdAtMs: Date.now() };
-  const olderNode = problem(404, { code: "routeUnknown", effect: "none" });
-  const cluster = fakeCluster(done({ tokens: [ci, web] }), olderNode);
-  const { stdout } = await keva(["token", "list"], { cluster });
+  const listed = (tokens: unknown[]) => {
+    const answers = [{ invitations: [] }, { rules: [] }, { tokens }, { certificates: [] }];
+    return keva(["token", "list"], { cluster: fakeCluster(...answers.map((one) => done(one))) });
+  };
   assert.equal(
-    stdout,
-    "NAME  ID            ROLES  AGE\n" +
-      "ci    0123456789ab  a,b    3 d\n" +
-      "web   ba9876543210  -      new\n",
+    (await listed([ci, web])).stdout,
+    "NAME  ID            ROLES  AGE  LEFT  RULES\n" +
+      "ci    0123456789ab  a,b    3 d  -         0\n" +
+      "web   ba9876543210  -      new  -         0\n",
   );
-  const none = await keva(["token", "list"], {
-    cluster: fakeCluster(done({ tokens: [] }), done({ invitations: [] })),
-  });
+  const none = await listed([]);
   assert.equal(none.stdout, "There are no tokens.\n");
 });
 

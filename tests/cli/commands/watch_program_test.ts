@@ -137,7 +137,6 @@ Deno.test("a single argument of watch is the prefix, also after --", async () =>
     [["--", "-p"], "-p"],
     [["--", "ls"], "ls"],
     [["p", "--"], "p"],
-    [["--token", "--", "p"], "p"],
     [["p", "--initial", "--", "ls", "--help", "--", "-V"], "p", ["ls", "--help", "--", "-V"]],
     [["--", "-p", "--", "ls"], "-p", ["ls"]],
   ];

@@ -97,6 +97,13 @@ export async function startWithToken(cluster: Cluster, isPlain = false): Promise
     );
     return code === 0 && textOf(stdout).trim();
   });
+  for (const action of ["admin", "consume", "write"]) {
+    await until(`the rule for ${action}`, async () => {
+      const rule = `p, role:admin, *, ${action}`;
+      const { code, stderr } = await cluster.keva(["policy", "add", rule, ...flags]);
+      return code === 0 || stderr.includes("already");
+    });
+  }
   return { token, authority: isPlain ? undefined : Deno.readTextFileSync(`${data}/ca.pem`) };
 }
 

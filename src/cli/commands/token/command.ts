@@ -68,8 +68,8 @@ const NAME = "at most 64 letters, digits and . _ @ -";
 
 const REVOKE_EPILOGUE = `
 A name ends with its token, invitation, certificates and rules. An id ends only that credential,
-and the name if it has no other valid one. When the command has ended, all
-reachable nodes refuse them. It lists the nodes that have not confirmed this.
+and the name if it has no other valid one. When the command has ended, all reachable nodes refuse
+them. It lists the nodes that have not confirmed this.
 
 Examples:
   keva token revoke ci
