@@ -132,11 +132,11 @@ export class Harness {
   async token(name: string): Promise<string> {
     const { service, clock, operatorToken } = this;
     const operator = valueOf(service.identify({ authorization: `Bearer ${operatorToken}` }));
-    const created = service.auth.tokens.create(operator, { name, roles: ["all"] }, {});
+    const created = service.auth.tokens.create(operator, { name, roles: [] }, {});
     await clock.settle();
     for (const action of ["admin", "consume", "write"]) {
-      // It is refused if the rule exists, or if the node is open to all.
-      void service.auth.policies.add(operator, `p, role:all, *, ${action}`);
+      // It is refused, and not needed, where everything is allowed.
+      void service.auth.policies.add(operator, `p, ${name}, *, ${action}`);
       await clock.settle();
     }
     return valueOf(await created).token.reveal();

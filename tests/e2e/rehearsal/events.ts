@@ -16,8 +16,6 @@ export type Event = {
   readonly isSilent?: boolean;
   /** Whether all programs start at once, so that their pauses depend on how many there are. */
   readonly startsAll?: boolean;
-  /** Harm that is shown but not judged, because no change of this version can prevent it. */
-  readonly unavoidable?: RegExp;
   /** How much longer than on etcd these programs may pause, in place of the usual margin. */
   readonly chanceMs?: Readonly<Record<string, number>>;
   readonly run: (cluster: InUse) => Promise<void>;
@@ -42,8 +40,7 @@ const killed: Outage = ({ store }, node, isOut) => isOut ? store.kill(node) : st
 const frozen: Outage = ({ store }, node, isOut) => store.setFrozen(node, isOut);
 const cutOff: Outage = ({ site }, node, isOut) => site.machines.setConnected(node, !isOut);
 
-/** A node of 0.3.0 sends this to the watches of the Go client whenever it is drained or stopped. */
-export const UPGRADE = { ...planned("upgrade", upgrade), unavoidable: /a response without events/ };
+export const UPGRADE = planned("upgrade", upgrade);
 const RESTART = planned("rolling restart", restart);
 const FROZEN_FAILOVER = {
   ...silence("failover, frozen", (cluster) => failOver(cluster, frozen)),

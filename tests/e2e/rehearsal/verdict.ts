@@ -8,7 +8,6 @@ export type Cell = {
   readonly event: string;
   readonly program: string;
   readonly isPlanned: boolean;
-  readonly unavoidable?: RegExp | undefined;
   /** Replaces {@link CHANCE_MS} for this cell. */
   readonly chanceMs?: number | undefined;
   readonly keva: Testimony;
@@ -29,12 +28,10 @@ const CHANCE_MS = 15_000;
 
 /** Why the cell fails the rehearsal, if it does. */
 export function faultOf(cell: Cell): string | undefined {
-  const { isPlanned, unavoidable, equalLoad, etcd, alike = [], chanceMs = CHANCE_MS } = cell;
+  const { isPlanned, equalLoad, etcd, alike = [], chanceMs = CHANCE_MS } = cell;
   const keva = {
     pauseMs: (equalLoad ?? cell.keva).pauseMs,
-    harms: cell.keva.harms.concat(equalLoad?.harms ?? []).filter(({ text }) =>
-      !unavoidable?.test(text)
-    ),
+    harms: cell.keva.harms.concat(equalLoad?.harms ?? []),
   };
   if (isPlanned && keva.harms.length > 0) return "a planned event did harm";
   // Without etcd's result, a planned event is expected to cause no pause.
