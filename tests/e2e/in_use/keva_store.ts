@@ -4,6 +4,7 @@
  */
 
 import assert from "node:assert/strict";
+import { cpSync, existsSync } from "node:fs";
 import { basename } from "node:path";
 import { parseMetrics } from "../../../bench/metrics.ts";
 import { ETCDCTL, program, SCRIPT } from "../../support/needs.ts";
@@ -232,6 +233,11 @@ export class KevaStore implements Store {
       printf '[Service]\\nEnvironment=${past.join(" ")}\\n' > ${DROP_INS}/past.conf`);
     if (this.#release === undefined) return;
     await this.site.install(this.#release, "keva-released");
+    // A launcher needs its folder next to it.
+    const library = `${this.#release}.lib`;
+    if (existsSync(library)) {
+      cpSync(library, this.site.path("bin/keva-released.lib"), { recursive: true });
+    }
     await this.#onAll(`ln -sf ${SHARED}/bin/keva-released /usr/local/bin/keva`);
   }
 
