@@ -39,7 +39,7 @@ export class ClearTextRule {
       return refused(
         `${what} would go to ${where} without TLS, so nothing was sent`,
         "Give the CA of the cluster, or write https:// before each endpoint. " +
-          "If the cluster has no TLS, write http:// to accept that.",
+          "If the cluster has no TLS, name its endpoints with http:// to accept that.",
       );
     }
     const proxy = this.#usesProxies ? proxyVariableFor(exposed) : undefined;

@@ -370,7 +370,7 @@ export class KevaClient {
   async revert(options: RevertOptions): Promise<RevertAnswer> {
     options = checked(withKeys(options, arguments[1]), known.REVERT);
     checkLimits([options.key ?? options.prefix], options.all);
-    if (options.since === undefined) throw undefinedOption("since");
+    if ((options.since ?? null) === null) throw undefinedOption("since");
     const resolve = async (at: Moment | undefined) =>
       typeof at === "number" ? at : await this.revision({ ...options, at });
     const [since, until] = [await resolve(options.since), await resolve(options.until)];

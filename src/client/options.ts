@@ -13,7 +13,7 @@ export type Names<T> = { readonly [Name in T extends unknown ? keyof T : never]:
 const CHECKED = Symbol("checked");
 
 /** Without any option of such a group, a call reaches further, so they must not all be undefined. */
-const LIMITS = [["ifRevision"], ["job"], ["key", "prefix", "start", "end"]];
+const LIMITS = [["ifRevision"], ["job"], ["key", "prefix"]];
 
 /** Returns the options, or throws if there is an unknown one, or an undefined limit. */
 export function checked<T extends object>(options: T, known: NoInfer<Names<T>>): T {

@@ -11,10 +11,12 @@ import type {
 } from "./types.ts";
 import { checkLimits } from "./arguments.ts";
 import { bytesOf, isBinary, wellFormed } from "./key_target.ts";
+import { undefinedOption } from "./options.ts";
 
 export const TXN_ROUTE = "/v1/storage/txn";
 
 export function transactionToJson(transaction: Transaction): string {
+  if ("checks" in transaction && transaction.checks === undefined) throw undefinedOption("checks");
   const { checks = [], then = [], else: otherwise = [], ...unknown } = transaction;
   // Unknown fields are sent too, so that the node can report them as errors.
   return JSON.stringify({
@@ -51,7 +53,7 @@ function encoded(operation: TransactionCheck | TransactionStep): Record<string, 
   return fields;
 }
 
-/** A limit that is empty or missing would widen the range, unless a prefix bounds it. */
+/** A limit that is empty or missing would widen the range. */
 function withCheckedRange(operation: TransactionCheck | TransactionStep): object {
   if (!("op" in operation) || operation.op !== "delete-range") return operation;
   const { all, ...step } = operation;
@@ -59,7 +61,7 @@ function withCheckedRange(operation: TransactionCheck | TransactionStep): object
   const limits = step as Partial<Record<string, Bytes>>;
   const has = (name: string) => Boolean((limits[name] ?? limits[`${name}Base64`])?.length);
   const isBounded = has("prefix") || (has("start") && has("end"));
-  if (!isBounded) checkLimits([undefined], all);
+  if (!isBounded || Object.values(limits).includes(undefined)) checkLimits([undefined], all);
   // Nodes before 0.5.0 refuse the field, so it is sent only where it is needed.
   const hasEmpty = Object.values(step).some((limit) => limit?.length === 0);
   return all && (hasEmpty || !isBounded) ? { ...step, all } : step;

@@ -35,6 +35,8 @@ type Change = {
 export type IssuedCertificate = CertificateView & Change & {
   /** The certificate as PEM. */
   readonly certificate: string;
+  /** The rules about its name, which apply to it too. */
+  readonly rulesOfName?: readonly string[];
 };
 
 type Revoked = Change & { readonly revoked: readonly CertificateView[] };

@@ -70,7 +70,7 @@ Deno.test("a value that would be stored as something else is refused", async () 
 
 Deno.test("an empty or missing prefix destroys nothing, unless all is set", async () => {
   const ranges = [{ prefix: "" }, { start: "" }, { start: "a", end: undefined }, { start: "a" }];
-  for (const range of [...ranges, { prefix: new Uint8Array() }]) {
+  for (const range of [...ranges, { prefix: new Uint8Array() }, { prefix: "a/", end: undefined }]) {
     const steps = [{ op: "delete-range", ...range }];
     await assertRefused((keva) => keva.txn({ then: steps }), /empty or missing/);
     await assertRefused((keva) => keva.txn({ else: steps }), /empty or missing/);
@@ -101,6 +101,9 @@ Deno.test("an undefined limit does not widen a call", async () => {
     (keva) => keva.history({ key: undefined }),
     (keva) => keva.revert({ prefix: "a/", since: 1, job: undefined }),
     (keva) => keva.revert({ prefix: "a/" }),
+    (keva) => keva.revert({ prefix: "a/", since: null }),
+    (keva) => keva.list({ prefix: undefined, start: "a" }),
+    (keva) => keva.txn({ checks: undefined, then: [{ op: "delete", key: "k" }] }),
   ];
   for (const call of calls) await assertRefused(call, /is undefined/);
 });

@@ -111,7 +111,13 @@ export const authorityRoutes: readonly Route[] = [
     body: certificateBody,
     answer: {
       description: "The certificate.",
-      schema: () => z.strictObject({ ...certificate(), certificate: z.string(), ...change() }),
+      schema: () =>
+        z.strictObject({
+          ...certificate(),
+          certificate: z.string(),
+          ...change(),
+          rulesOfName: z.array(z.string()).optional(),
+        }),
     },
     errors: [...CHANGE_ERRORS, "bodyInvalid", "certificateInvalid", "valueTooLarge"],
     run: ({ service, caller, body, options }) => service.authority.issue(caller, body, options),

@@ -4,6 +4,7 @@ import {
   type BackupStore,
   type CheckedBackup,
   type ClusterFiles,
+  ENCRYPTED_SUFFIX,
   type LaterOptions,
   listClusters,
   listFiles,
@@ -143,6 +144,8 @@ async function ownNewest(
     if (!end.ok || end.value.mayBePipe) continue;
     const source = unpack({ path: pathInStore(store, file), chunks: store.read(file) });
     const head = await readBackup(source, ({ head }) => Promise.resolve(ok(head)), hash);
+    // Without its key, nothing tells that a file is not a later backup of this cluster.
+    if (!head.ok && file.endsWith(ENCRYPTED_SUFFIX) && !head.error.isDamaged) known(head);
     if (!head.ok || !bytesEqual(head.value.cluster, content.head.cluster)) continue;
     full.push({ file, revision: head.value.ref.position.index });
   }

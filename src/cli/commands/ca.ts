@@ -4,7 +4,7 @@ import { Argument, Command, InvalidArgumentError, Option } from "@commander-js/e
 import { limits, printableText, usageError } from "../../base/mod.ts";
 import type { CertificateList, CertificateView, Rotation } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { reportRevocation, revokeOwnOption } from "../io/access_change.ts";
+import { reportCreation, reportRevocation, revokeOwnOption } from "../io/access_change.ts";
 import { connect } from "../connect/connect.ts";
 import { printNotice, reportUnconfirmedNodes } from "../io/messages.ts";
 import { clientCommand, durationMs, timeoutOption } from "../io/options.ts";
@@ -104,7 +104,7 @@ function issueCommand(context: Context) {
         const ttlMs = Math.round((options.lifetime ?? options.days) * DAY_MS);
         const issued = await client.issueCertificate(name, publicKey, { ttlMs });
         printNotice(context, `issued ${label(issued)}, valid until ${dayOf(issued)}`);
-        reportUnconfirmedNodes(context, issued.pending, "may not accept the certificate yet");
+        reportCreation(context, issued);
         return issued.certificate + privateKey;
       });
     });

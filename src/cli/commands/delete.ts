@@ -19,7 +19,7 @@ import {
 import { failIfPartial } from "../io/partial.ts";
 import { checkPrefixReach, rawPrefixOption } from "../io/prefix_reach.ts";
 import { checkUndoFits, planUndo, type UndoPlan, type UndoScope } from "../history/undo_plan.ts";
-import { withProfileFlag } from "../io/connection_flags.ts";
+import { withImpliedFlags } from "../io/connection_flags.ts";
 
 const EPILOGUE = `
 Deleting a key that does not exist succeeds. With --prefix, all items are removed in one
@@ -64,7 +64,7 @@ export function deleteCommand(context: Context) {
         const scope = await checkUndo(context, client, { prefix, plan });
         const target = {
           prefix,
-          flags: withProfileFlag(context, options),
+          flags: withImpliedFlags(context, options),
           asJob: plan.asJob,
           scope,
         };

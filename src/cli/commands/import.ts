@@ -61,7 +61,7 @@ import {
   undoScopeOf,
 } from "../history/undo_plan.ts";
 import { clashesOf } from "../formats/import_clashes.ts";
-import { withProfileFlag } from "../io/connection_flags.ts";
+import { withImpliedFlags } from "../io/connection_flags.ts";
 
 const EPILOGUE = `
 With --prefix, FILE is a directory or a file of .env, JSON, YAML or TOML. Nested names are joined by
@@ -257,7 +257,7 @@ async function importChanges(
   const revisions: number[] = [];
   const progress = { revisions, isInDoubt: false };
   const scope = fits ? undoScopeOf(plan, { prefix }, { areKeysReadable: unseen === 0 }) : "none";
-  const target = { prefix, flags: withProfileFlag(context, options), asJob, scope };
+  const target = { prefix, flags: withImpliedFlags(context, options), asJob, scope };
   const doubtful = () => inDoubt(writesAt(revisions), plan);
   await runInterruptibly(
     context,
@@ -319,7 +319,7 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
     prefix: folder ?? EMPTY,
     scope: undoScopeOf(plan, { prefix: folder ?? EMPTY }, { areKeysReadable }),
     leased,
-    flags: withProfileFlag(context, options),
+    flags: withImpliedFlags(context, options),
     asJob: plan.asJob,
   });
   const beforeExit = () => printUndo(context, target(), inDoubt(written, plan));

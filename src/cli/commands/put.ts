@@ -25,7 +25,7 @@ import { withCompletionKind } from "../io/value_kind.ts";
 
 const EPILOGUE = `
 Without VALUE and --file, the value is read from standard input. Empty input is refused: an empty
-value is written as "".
+value is written as "", and replaces another one only with --empty.
 
 Without --content-type, a key that holds JSON or an imported number, boolean or list keeps its type
 if the new value fits it. Otherwise programs get a string until you correct it, and a warning says so.
@@ -63,6 +63,7 @@ export function putCommand(context: Context) {
     )
     .addOption(ifRevisionOption())
     .addOption(idempotencyKeyOption())
+    .option("--empty", 'let the value "" replace one that is not empty')
     .option("--json", "print the revision as JSON")
     .addOption(keyBase64Option())
     .addOption(keyHexOption())
@@ -72,6 +73,7 @@ export function putCommand(context: Context) {
       const key = parseKey(text, options);
       const source = await readValue(context, argument, options.file);
       const client = await connect(context, options);
+      if (argument === "" && !options.empty) await checkNothingIsEmptied(client, key);
       const { clock } = context.ports;
       const [startMs, warnings] = [clock.now(), [] as string[]];
       const given = { ...source, contentType: options.contentType ?? source.contentType };
@@ -101,6 +103,16 @@ export function putCommand(context: Context) {
       const line = options.json ? JSON.stringify({ revision }) : `stored at revision ${revision}`;
       context.stdout.write(`${line}\n`);
     });
+}
+
+/** An empty argument is usually a variable that was not set. */
+async function checkNothingIsEmptied(client: KevaClient, key: Uint8Array): Promise<void> {
+  const mayHaveValue = await client.get(key).then((old) => Boolean(old?.value.length), (error) => {
+    if (error instanceof KevaError && error.status === 403) return true;
+    throw error;
+  });
+  if (!mayHaveValue) return;
+  throw usageError(`the value is empty; to empty ${printedKey(key)}, add --empty`);
 }
 
 async function withTypeOfKey(

@@ -30,7 +30,7 @@ import { HeldRevert } from "../../client/mod.ts";
 import { keepInScratch } from "../history/scratch_values.ts";
 import { revertFromBackup, revertFromHistory } from "../history/reverting.ts";
 import { planUndo } from "../history/undo_plan.ts";
-import { withProfileFlag } from "../io/connection_flags.ts";
+import { withImpliedFlags } from "../io/connection_flags.ts";
 
 const EPILOGUE = `
 KEY stands for all keys that begin with it if it ends with a slash, or with --raw-prefix. You need
@@ -101,7 +101,7 @@ export function revertCommand(context: Context) {
       }
       const client = await connect(context, options);
       const { job, backup, conflicts, leased, to, from, clusterId, ageIdentity } = options;
-      const target = { ...selection, flags: withProfileFlag(context, options), leased };
+      const target = { ...selection, flags: withImpliedFlags(context, options), leased };
       const plan = await planUndo(context, client);
       // The node checks the keys of a job one by one.
       if (job === undefined) {

@@ -183,9 +183,9 @@ export async function resolveConnectionSettings(
   const emptyAmong = (names: readonly string[]) =>
     names.find((name) => context.emptyVariables?.includes(name));
   const isUnset = (names: readonly string[]) => !names.some((name) => name in context.env);
-  if (options.endpoints === undefined && isUnset(NAMING_VARIABLES)) {
+  if (options.endpoints === undefined && isUnset(["KEVA_ENDPOINTS"])) {
     const empty = emptyAmong(NAMING_VARIABLES) ??
-      (isUnset(NODE_VARIABLES) && emptyAmong(NODE_VARIABLES));
+      (isUnset(["KEVA_PROFILE", ...NODE_VARIABLES]) && emptyAmong(NODE_VARIABLES));
     if (empty) {
       throw usageError(`${empty} is empty; set it, or unset it to use the default cluster`);
     }

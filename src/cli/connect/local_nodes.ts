@@ -117,7 +117,7 @@ export type Choice = { readonly what: string; readonly how: string };
 export function twoClustersError(one: Choice, other: Choice): CommandError {
   return usageError(
     printableText(
-      `two clusters could be meant, ${one.what} and ${other.what}; choose with ${one.how} or ${other.how}`,
+      `two clusters could be meant, ${one.what} and ${other.what}; choose with ${one.how} or ${other.how}, or move away the files of one that is no longer in use`,
     ),
   );
 }

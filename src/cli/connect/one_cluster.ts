@@ -3,7 +3,7 @@
  * files of this directory and the nodes of this machine do not all mean the same one.
  */
 
-import { catchCommandError, CommandError } from "../../base/mod.ts";
+import { catchCommandError, CommandError, ignoreDiskError } from "../../base/mod.ts";
 import { KevaClient, KevaError } from "../../client/mod.ts";
 import type { Config } from "../../config/mod.ts";
 import { DEV_CONFIG_FILE, hasConfigFile } from "../../host/mod.ts";
@@ -29,6 +29,9 @@ export async function requireOneCluster(
   if (first === undefined) return;
   // A node whose files cannot be used is not meant, and the files here hide the machine's service.
   const found = catchCommandError(() => localNodes(context));
+  const named = context.env["KEVA_WORKING_DIRECTORY"];
+  const isMistyped = named && ignoreDiskError(() => context.ports.disk.exists(named)) === false;
+  if (!found.ok && isMistyped) throw new CommandError(found.error);
   const nodes = (found.ok ? found.value : [])
     .filter((node) => listed.length === 0 || !isOfService(node.workingDirectory))
     .filter((node) => !isOfDev(context, node));

@@ -10,7 +10,10 @@ export function revokeOwnOption() {
   return new Option("--force", "do it even if you are using that credential");
 }
 
-export function reportCreation(context: Context, change: TokenChange): void {
+export function reportCreation(
+  context: Context,
+  change: Pick<TokenChange, "rules" | "rulesOfName" | "pending">,
+): void {
   const { rules = [], rulesOfName = [], pending } = change;
   for (const rule of rules) printNotice(context, `added the rule: ${rule}`);
   for (const rule of rulesOfName) printNotice(context, `this rule applies to the name: ${rule}`);

@@ -23,8 +23,10 @@ export function connectionWords(options: ConnectionFlags): string[] {
   });
 }
 
-/** Adds the profile of `KEVA_PROFILE`, as a printed command may be run without that variable. */
-export function withProfileFlag<T extends ConnectionFlags>({ env }: Context, options: T): T {
+/** Adds the flags of `keva shell` and the profile of `KEVA_PROFILE`, which a printed command may lack. */
+export function withImpliedFlags<T extends ConnectionFlags>({ env }: Context, given: T): T {
+  const ofShell = Object.entries(FLAGS).map(([name, flag]) => [name, env[flag]]);
+  const options: T = { ...Object.fromEntries(ofShell), ...given };
   // The flag would make the command ignore these variables.
   const hasOthers = Object.keys(env).some((name) => /^KEVA_(ENDPOINTS|TOKEN|CACERT)/.test(name));
   const isNamed = (options.profile ?? options.workingDirectory) !== undefined;

@@ -50,6 +50,7 @@ import { newAuthority, signCertificate, type SigningPorts } from "./authority_si
 import { holderOf, keepNames } from "./names.ts";
 import { planNewCredential } from "./new_credential.ts";
 import type { PolicyInForce } from "./policy_in_force.ts";
+import { rulesOfName } from "./token_rules.ts";
 import { revoke } from "./revocation.ts";
 import { type Answer, refusal, type ServiceError } from "../errors.ts";
 import { linearize } from "../linearize.ts";
@@ -170,6 +171,7 @@ export class AuthorityService {
         ...certificateView(issued.value),
         certificate,
         ...await waitUntilApplied(this.#options, revision),
+        ...rulesOfName(this.#options, holderOf(issued.value)),
       });
     });
   }

@@ -118,7 +118,7 @@ export function checkLimitsHold(
 }
 
 export function rulesOfName(
-  { policy }: TokenRulesOptions,
+  { policy }: { readonly policy?: PolicyInForce | undefined },
   name: string,
 ): Pick<TokenChange, "rulesOfName"> {
   const found = (policy?.rules ?? []).map(({ rule }) => rule).filter((rule) =>

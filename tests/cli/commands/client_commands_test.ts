@@ -110,7 +110,7 @@ Deno.test("put sends arguments as text, and files and pipes as bytes", async () 
 });
 
 Deno.test("put accepts an empty value, and keys and values that look like options", async () => {
-  const empty = await against(done({ revision: 1 }), ["put", "k", ""]);
+  const empty = await against(done({ revision: 1 }), ["put", "k", "", "--empty"]);
   assert.deepEqual([empty.exit, empty.call?.body], [0, new Uint8Array(0)]);
   const dashes = await against(done({ revision: 1 }), ["put", "--", "-k", "--json"]);
   assert.deepEqual([dashes.exit, dashes.call?.body], [0, utf8("--json")]);

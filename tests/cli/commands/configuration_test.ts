@@ -353,7 +353,7 @@ test("whole files and placeholders change without a warning, and edit corrects l
   }
   await t.keva("import --prefix p --format yaml", { stdin: "a:\nb: 5\nc: [1]" });
   assert.equal((await t.keva("put p/a 10.0.0.5")).stderr, "");
-  assert.match((await t.keva("put p/b ")).stderr, /get as null/);
+  assert.match((await t.keva("put p/b  --empty")).stderr, /get as null/);
   await t.keva("edit p/b", editor(() => "6"));
   await t.keva("put p/c", { stdin: "[\n1,\n]" });
   await t.keva("edit p/c", editor(() => "[\n2\n]"));

@@ -397,6 +397,10 @@ laptopTest("variables choose no token by chance, and an undo names their profile
   await laptop.ok(["put", "app/a", "1"]);
   const both = await laptop.keva(["get", "app/a"], { KEVA_TOKEN: "a", KEVA_TOKEN_FILE: "b" });
   assert.match(both.stderr, /both set/);
+  const put = async (env: Record<string, string>) =>
+    (await laptop.keva(["put", "a", "1"], env)).stderr;
+  assert.match(await put({ KEVA_ENDPOINTS: "", KEVA_PROFILE: "keva" }), /KEVA_ENDPOINTS is empty/);
+  assert.match(await put({ KEVA_WORKING_DIRECTORY: "/typo" }), /typo is not the data directory/);
   const { stderr } = await laptop.keva(["delete", "--prefix", "app/"], { KEVA_PROFILE: "keva" });
   assert.match(stderr, /keva revert app\/ .*--profile keva/);
 });

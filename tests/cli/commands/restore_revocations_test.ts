@@ -173,6 +173,21 @@ Deno.test("a restore is refused if it lacks the key of the later backups", async
   );
 });
 
+Deno.test("a restore is refused if it lacks the key of a file with a name of its own", async () => {
+  const { cluster, disk, change } = await started({ isContinuous: false });
+  await change([token("leaked")]);
+  disk.makeDirectory("own");
+  disk.rename(lastIn(disk, BACKUPS), "own/monday.snap");
+  await cluster.stop("n1");
+  cluster.recipients.set("n1", ["key"]);
+  await cluster.start("n1");
+  await change([TOKENS.delete("leaked")]);
+  const newest = disk.list(BACKUPS).filter((name) => name.endsWith(".age")).sort().at(-1);
+  disk.rename(`${BACKUPS}/${newest}`, "own/tuesday.snap.age");
+  const args = ["restore", "own/monday.snap", "-c", "keva.toml", "-i", "host1", "-w", "data"];
+  assert.match((await keva(args, { disk })).stderr, /must stay revoked, but .* is encrypted/);
+});
+
 Deno.test("later rules that deny apply, with the roles that they are about", async () => {
   const { disk, change } = await started();
   const [earlier, ban, banned] = [
@@ -290,7 +305,7 @@ Deno.test("init --from keeps the rule of an upgrade, so that no application is l
   writeFile(disk, "/dev/null", "");
   await using site = new Site();
   const founder = site.start(machine(1, { disk }), "init", "--from", BACKUPS, "--nodes", "1");
-  await founder.line(/serves/);
+  await founder.line(/keva login |further users/);
   const verdict = await founder.client.testPolicy({ name: "app", action: "write", key: "k" });
   assert.equal(verdict.by?.rule, ruleText(UPGRADE_RULE));
 });

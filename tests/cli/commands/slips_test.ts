@@ -49,6 +49,7 @@ test("a slip is refused before anything has changed", async (keva, client) => {
   const slips: [line: string, complaint: RegExp, stdin?: string][] = [
     ["put shop/url", /standard input is empty/],
     ["put shop/url", /standard input is empty/, "\n"],
+    ['put shop/url ""', /add --empty/],
     ["put shop/url --file @empty", /empty is empty/],
     ["put shop/url new --content-type --json", /--content-type has no value/],
     ['put shop/url new --idempotency-key ""', /--idempotency-key is empty/],
@@ -95,6 +96,11 @@ test("an export without items replaces no file that has some", async (keva) => {
   assert.match((await keva("import @nightly")).stderr, /keva revert shop\//);
 });
 
+test("an undo in a shell has the flags of the shell", async (keva) => {
+  const { stderr } = await keva("shell --endpoints localhost:380", "delete --prefix shop/\n");
+  assert.match(stderr, /keva revert shop\/ .*--endpoints localhost:380/);
+});
+
 test("raw prefixes and all keys can be asked for, and their undo works", async (keva, client) => {
   const requests: [line: string, left: string, stdin?: string][] = [
     ["delete --raw-prefix shop-", "shop/url=live"],
@@ -110,7 +116,7 @@ test("raw prefixes and all keys can be asked for, and their undo works", async (
     assert.equal(await itemsOf(client), ITEMS, line);
   }
   await keva("txn --raw-prefix", deletion({ prefix: "shop-" }));
-  await keva('put shop/url ""');
+  await keva('put shop/url "" --empty');
   assert.equal(await itemsOf(client), "shop/url=");
 });
 

@@ -112,7 +112,7 @@ Deno.test("a command that finds two clusters names both, and asks neither", asyn
     [{ listening: [380, 3801] }, "--endpoints 380 or --endpoints 3801"],
   ];
   for (const [given, choices] of cases) {
-    assert.equal((await asked(given)).split("; choose with ")[1], `${choices}\n`);
+    assert.equal((await asked(given)).split(/; choose with |, or move/)[1], choices);
   }
   const variables = { KEVA_PROFILE: "far", KEVA_ENDPOINTS: "e:1" };
   assert.match(await asked({ files: PROFILE, env: variables }), /names no node of far/);

@@ -71,6 +71,13 @@ for (const options of [{ level: 4 }, { file: { text: "p, outside, *, read" } }])
   });
 }
 
+Deno.test("a new certificate is told the rules that its name has", async () => {
+  const { token, allow, tryIssue } = await secureService();
+  await token("carl");
+  await allow("p, carl, *, read");
+  assert.deepEqual(valueOf(await tryIssue("carl")).rulesOfName, ["p, carl, *, read"]);
+});
+
 Deno.test("no token gets the role of another one, which would end with that", async () => {
   const { token, tryToken } = await secureService();
   const { roles } = await token("web", { prefixes: ["app/"] });
