@@ -102,7 +102,9 @@ clusterTest("containers: signals end a command that is process 1, whatever it wa
     const childOf = (pid: number) =>
       Number(Deno.readTextFileSync(`/proc/${pid}/task/${pid}/children`)) || undefined;
     const first = await until("process 1", () => childOf(process.pid));
-    await until("the command", () => childOf(first));
+    // The shell of a launcher has children too, before it is replaced by the runtime.
+    const isShell = () => Deno.readTextFileSync(`/proc/${first}/cmdline`).startsWith("/bin/sh");
+    await until("the command", () => !isShell() && childOf(first));
     Deno.kill(first, name);
     return (await process.end()).code;
   };
