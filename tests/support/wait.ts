@@ -10,7 +10,7 @@ const POLL_MS = { min: 35, max: 250, shareOfWait: 0.05, timesLook: 3 };
  * How long tests wait for a state. It is generous, because everything may take fifty times as long
  * on a busy machine. Only a test that fails waits so long.
  */
-export const PATIENCE_MS = 40_000;
+export const PATIENCE_MS = 180_000;
 
 /** Polls until `look` returns something. After the deadline it throws an error that names `what`. */
 export async function until<T>(
