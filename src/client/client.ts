@@ -30,6 +30,7 @@ import {
   Transport,
 } from "./transport.ts";
 import type {
+  AccessChangeOptions,
   AuthorityView,
   BackupStream,
   Bytes,
@@ -79,7 +80,6 @@ import type {
   OpenInvitation,
   OwnPermissions,
   PastChange,
-  PolicyAddOptions,
   PolicyChange,
   PolicyQuestion,
   PolicyVerdict,
@@ -783,7 +783,7 @@ export class KevaClient {
   }
 
   /** Revokes a token, or the invitation for one. */
-  async revokeToken(nameOrId: string, options: PolicyAddOptions = {}): Promise<TokenChange> {
+  async revokeToken(nameOrId: string, options: AccessChangeOptions = {}): Promise<TokenChange> {
     return await this.#revoke("/v1/tokens", nameOrId, options);
   }
 
@@ -793,7 +793,7 @@ export class KevaClient {
   }
 
   /** Adds a rule in the form that {@link policy} returns, such as `p, ci, app/, write`. */
-  async addPolicy(rule: string, options: PolicyAddOptions = {}): Promise<PolicyChange> {
+  async addPolicy(rule: string, options: AccessChangeOptions = {}): Promise<PolicyChange> {
     options = checked(options, known.POLICY);
     const sent = jsonRequest({ rule }, keepAdmin(options));
     const request = {
@@ -805,7 +805,7 @@ export class KevaClient {
     return await this.#json(request, options);
   }
 
-  async removePolicy(rule: string, options: PolicyAddOptions = {}): Promise<PolicyChange> {
+  async removePolicy(rule: string, options: AccessChangeOptions = {}): Promise<PolicyChange> {
     options = checked(options, known.POLICY);
     const target = `/v1/policy?rule=${encodeURIComponent(rule)}`;
     const about = { target, headers: keepAdmin(options), asOf: new AsOfRevisionHeader() };
@@ -888,11 +888,14 @@ export class KevaClient {
   }
 
   /** Revokes the certificate with this id, or all with this name, and closes their connections. */
-  async revokeCertificate(nameOrId: string, options: PolicyAddOptions = {}): Promise<Revocation> {
+  async revokeCertificate(
+    nameOrId: string,
+    options: AccessChangeOptions = {},
+  ): Promise<Revocation> {
     return await this.#revoke(CERTIFICATES, nameOrId, options);
   }
 
-  #revoke<T>(route: string, nameOrId: string, options: PolicyAddOptions): Promise<T> {
+  #revoke<T>(route: string, nameOrId: string, options: AccessChangeOptions): Promise<T> {
     options = checked(options, known.POLICY);
     const target = `${route}?name=${encodedName(nameOrId)}`;
     const about = { target, headers: keepAdmin(options), asOf: new AsOfRevisionHeader() };
@@ -1040,7 +1043,7 @@ function jsonRequest(value: unknown, headers = {}): Pick<Request, "headers" | "b
   return { headers: { "content-type": JSON_TYPE, ...headers }, body: utf8(JSON.stringify(value)) };
 }
 
-function keepAdmin(options: PolicyAddOptions): Record<string, string> {
+function keepAdmin(options: AccessChangeOptions): Record<string, string> {
   return options.keepAdmin === true ? { "keva-keep-admin": "true" } : {};
 }
 

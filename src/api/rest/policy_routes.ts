@@ -37,7 +37,7 @@ export const changeHeaders = {
   ...asOfHeader,
   "Keva-Keep-Admin": {
     ...textParameter(
-      "true: refuse a change by which its author loses the permission admin.",
+      "true: refuse a change by which its author loses the permission admin, or its credential.",
       "true",
     ),
     read: (request: Request) => ({ keepAdmin: request.header("keva-keep-admin") === "true" }),
