@@ -9,12 +9,21 @@ import type { Change, KeyRange, KvState, Revision } from "../../kv/mod.ts";
 import type { Access, Caller, VisibleKeys } from "../access.ts";
 import type { ServiceError } from "../errors.ts";
 import { intersection } from "../key_ranges.ts";
+import { RangeReader } from "../kv/range_reader.ts";
+import type { Turns } from "../sharing/scheduler.ts";
 import { type VisiblePart, visiblePart } from "../visibility.ts";
 
 type Grants = { readonly watch: VisibleKeys; readonly read: VisibleKeys };
 
 /** Tells whether the caller may see other keys in a range than before. */
 type Difference = (range: KeyRange) => boolean;
+
+type GoneOptions = {
+  readonly state: KvState;
+  readonly turns: Turns;
+  readonly isWanted: (change: Change) => boolean;
+  readonly wantsPrevious?: boolean | undefined;
+};
 
 const UNCHANGED = ok(null);
 
@@ -73,23 +82,22 @@ export class WatchPermissions {
   }
 
   /**
-   * The revision since which the caller may read, if `changes` may have a value that was gone by
-   * then, or else null. A watch that meets none goes on, so credentials can be replaced under it.
+   * The revision since which the caller may read, if it would get a value that was gone by then, or
+   * else null. Only changes older than its name need a wait. A watch that meets no such value goes
+   * on, so credentials can be replaced under it.
    */
-  goneAt(
-    changes: readonly Change[],
-    state: KvState,
-    { wantsPrevious = false } = {},
-  ): Revision | null {
+  goneAt(changes: readonly Change[], options: GoneOptions): Promise<Revision | null> | null {
     const first = changes[0];
     if (first === undefined) return null;
     const readsSince = this.#readsSince ??= this.#access.readsSince(this.#caller);
-    const hasGone = first.revision <= readsSince &&
-      changes.some(({ key, revision, item, previous }) =>
-        revision <= readsSince &&
-        ((wantsPrevious && previous) || (item !== null && state.find(key)?.revision !== revision))
-      );
-    return hasGone ? Math.min(readsSince, state.applied) : null;
+    if (first.revision > readsSince) return null;
+    const { state, isWanted } = options;
+    const older = changes.filter((one) =>
+      one.revision <= readsSince && this.includes(one.key) && isWanted(one)
+    );
+    return older.length === 0
+      ? null
+      : findGone(older, Math.min(readsSince, state.applied), options);
   }
 
   /** Refuses a range in which the caller may see no key. */
@@ -100,6 +108,20 @@ export class WatchPermissions {
   get #includesAll(): boolean {
     return this.#grants.watch.includes === null && this.#grants.read.includes === null;
   }
+}
+
+async function findGone(
+  older: readonly Change[],
+  since: Revision,
+  { state, turns, wantsPrevious }: GoneOptions,
+): Promise<Revision | null> {
+  const reader = new RangeReader(state, since, turns);
+  reader.readsSince = since;
+  for (const change of older) {
+    if (wantsPrevious && change.previous) return since;
+    if (change.item !== null && await reader.wasGone(change) !== false) return since;
+  }
+  return null;
 }
 
 function grantsOf(access: Access, caller: Caller): Result<Grants, ServiceError> {

@@ -18,6 +18,7 @@ import {
   ETCD_API_FORMAT_LEVEL,
   type Hash,
   limits,
+  type MaybePromise,
   ok,
   type Pool,
   prefixEnd,
@@ -412,11 +413,8 @@ export class WatchStream<W extends RangeWatchRequest> {
       }
       // A watch that needs a long turn stays first, or the others could take every such turn.
       if (!(isShort && batch?.isFull)) this.#due.delete(watch);
-      const changes = withoutOmitted(batch?.changes ?? [], request);
-      const wanted = this.#permissions.filter(changes);
-      const goneAt = this.#permissions.goneAt(wanted, state, request);
-      if (batch === null || batch.isTooLong || goneAt !== null) {
-        const lostUpTo = goneAt ?? batch?.upTo ?? cursor.revision + 1;
+      if (batch === null || batch.isTooLong) {
+        const lostUpTo = batch?.upTo ?? cursor.revision + 1;
         const resumesAt = Math.max(watch.resumesAt, lostUpTo + 1);
         const revision = Math.max(state.compacted, state.history.floor + 1, resumesAt);
         events.push({ kind: "compacted", watch: request, revision });
@@ -424,6 +422,8 @@ export class WatchStream<W extends RangeWatchRequest> {
         countMax -= WATCH_WORK;
         continue;
       }
+      const changes = withoutOmitted(batch.changes, request);
+      const wanted = this.#permissions.filter(changes);
       watch.quietAfter = changes.at(-1)?.revision ?? watch.quietAfter;
       if (wanted.length > 0) {
         events.push({ kind: "changes", watch: request, revision: batch.upTo, changes: wanted });
@@ -452,14 +452,37 @@ export class WatchStream<W extends RangeWatchRequest> {
     const [earlier, after] = [this.#slowRead, watch.cursor.revision];
     this.#slowRead = null;
     if (earlier?.watch === watch && earlier.after === after) return earlier.batch;
-    const batch = batches.read(state, after, { ...query, rangeId: watch.rangeId });
+    const found = batches.read(state, after, { ...query, rangeId: watch.rangeId });
+    const batch = found instanceof Promise
+      ? this.#waiter.awaitDisk(found).then((later) => this.#unlessGone(watch, later))
+      : this.#unlessGone(watch, found);
     if (!(batch instanceof Promise)) return batch;
     const read: typeof earlier = this.#slowRead = { watch, after };
-    void this.#waiter.awaitDisk(batch).then((later) => {
+    void batch.then((later) => {
       read.batch = later;
       this.wake();
     });
     return undefined;
+  }
+
+  /** Ends a watch that would get a value that was gone before its caller's name existed. */
+  #unlessGone(
+    watch: Watch<W>,
+    batch: LogEntryChangesBatch | null,
+  ): MaybePromise<LogEntryChangesBatch | null> {
+    const { replica: { state }, turns } = this.#options;
+    const { request } = watch;
+    const gone = batch && this.#permissions.goneAt(batch.changes, {
+      ...{ state, turns, wantsPrevious: request.wantsPrevious },
+      isWanted: (change) => !isOmitted(change, request),
+    });
+    if (gone === null) return batch;
+    return gone.then((goneAt) => {
+      if (goneAt === null) return batch;
+      watch.cursor.moveTo(CURSOR_BEFORE_HISTORY);
+      watch.resumesAt = Math.max(watch.resumesAt, goneAt + 1);
+      return null;
+    });
   }
 
   /**
@@ -515,12 +538,13 @@ export class WatchStream<W extends RangeWatchRequest> {
   }
 }
 
-function withoutOmitted(
-  changes: readonly Change[],
-  { omitsPuts, omitsDeletes }: RangeWatchRequest,
-): readonly Change[] {
-  if (!omitsPuts && !omitsDeletes) return changes;
-  return changes.filter(({ item }) => !(item === null ? omitsDeletes : omitsPuts));
+function withoutOmitted(changes: readonly Change[], request: RangeWatchRequest): readonly Change[] {
+  if (!request.omitsPuts && !request.omitsDeletes) return changes;
+  return changes.filter((change) => !isOmitted(change, request));
+}
+
+function isOmitted({ item }: Change, { omitsPuts, omitsDeletes }: RangeWatchRequest): boolean {
+  return (item === null ? omitsDeletes : omitsPuts) === true;
 }
 
 /** Watches have the same id only if the same changes are events for them. */

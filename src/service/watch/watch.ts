@@ -175,11 +175,25 @@ export class Watch {
     const bytesMax = isShort ? limits.longReadBytes : limits.watchBytesPerTurnMax;
     const query = { countMax: limits.watchChangesPerTurnMax, bytesMax, isShort, prefix };
     const batch = state.changes.since(this.#cursor.position, query);
-    if (!(batch instanceof Promise)) return this.#changes(batch);
+    if (!(batch instanceof Promise)) return this.#unlessGone(batch);
     return this.#waiter.awaitDisk(batch).then((later) =>
-      this.#interruption() ?? this.#changes(later)
+      this.#interruption() ?? this.#unlessGone(later)
     );
   }
+
+  #unlessGone(batch: ChangeBatch | null): MaybePromise<WatchEvent[]> {
+    const { replica: { state }, turns } = this.#options;
+    const gone = batch &&
+      this.#permissions.goneAt(batch.changes, { state, turns, isWanted: this.#isWanted });
+    return gone?.then((goneAt) =>
+      this.#interruption() ?? (goneAt === null ? this.#changes(batch) : [this.#reset()])
+    ) ?? this.#changes(batch);
+  }
+
+  readonly #isWanted = ({ key }: Change): boolean => {
+    const { prefix, isExact } = this.#options.request;
+    return !isExact || key.length === prefix.length;
+  };
 
   /**
    * Null if the watch may go on, or else the events that end or reset it. The node may stop and the
@@ -243,12 +257,9 @@ export class Watch {
     // The state may have been replaced during the read. The next read then ends in a reset.
     this.#more = history.hasAnyAfter(batch.upTo) || !history.hasAllAfter(batch.upTo);
     this.#isLong = this.#more && (batch.isFull ?? this.#isLong);
-    const { prefix, isExact, marksRevisions } = this.#options.request;
+    const { isExact, marksRevisions } = this.#options.request;
     const visible = this.#permissions.filter(batch.changes);
-    const changes = isExact ? visible.filter(({ key }) => key.length === prefix.length) : visible;
-    if (this.#permissions.goneAt(changes, this.#options.replica.state) !== null) {
-      return [this.#reset()];
-    }
+    const changes = isExact ? visible.filter(this.#isWanted) : visible;
     return marksRevisions ? this.#withMarks(changes) : changes.map(eventOf);
   }
 

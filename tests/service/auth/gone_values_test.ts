@@ -73,7 +73,9 @@ Deno.test("the history lists a change whose value was gone, and says that it is 
 });
 
 Deno.test("a watch resumes across the beginning of its name, unless it meets a value that was gone", async () => {
-  const { service, late, secret, replaced } = await setUp();
+  const { service, late, secret, replaced, replica } = await setUp();
+  // The name could read the value that this replaces.
+  replica.store("app/gone", utf8("newer"));
   const kinds = async (from: number) => {
     const after = { revision: from - 1, position: Infinity };
     const watch = valueOf(await service.watch(late, { prefix: APP, initial: false, after }));
@@ -81,12 +83,17 @@ Deno.test("a watch resumes across the beginning of its name, unless it meets a v
     watch.end();
     return events?.map(({ kind }) => kind);
   };
-  assert.deepEqual([await kinds(secret), await kinds(replaced)], [["reset"], ["put", "put"]]);
+  assert.deepEqual([await kinds(secret), await kinds(replaced)], [["reset"], [
+    "put",
+    "put",
+    "put",
+  ]]);
 
   const ofEtcd = async (from: number, wantsPrevious: boolean) => {
     const stream = valueOf(await service.rangeWatches.open(late, { needsLeader: false }));
     valueOf(stream.add({ keys, from, wantsProgress: false, wantsPrevious }));
-    const events = valueOf(stream.take());
+    let events = valueOf(stream.take());
+    for (; events.length === 0; events = valueOf(stream.take())) await stream.wait();
     stream.end();
     return events.map(({ kind }) => kind).join();
   };
