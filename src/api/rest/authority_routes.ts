@@ -4,8 +4,7 @@ import * as z from "zod";
 import { limits } from "../../base/mod.ts";
 import { jsonRoute, schemaValidatedBody } from "../http/define_route.ts";
 import { ADMIN_CHANGE_ERRORS, READ_ERRORS, type Route } from "../http/route.ts";
-import { asOfHeader, flag, optionalTextParameter, required } from "./parameters.ts";
-import { changeHeaders } from "./policy_routes.ts";
+import { asOfHeader, changeHeaders, flag, optionalTextParameter, required } from "./parameters.ts";
 
 const TTL_MS_MIN = 1000;
 const TTL_MS_DEFAULT = 365 * 86_400_000;

@@ -13,6 +13,7 @@ import {
 import type { Consistency, RequestOptions, Service } from "../../service/mod.ts";
 import type { HeaderParameters, Parsed, QueryParameter } from "../http/define_route.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
+import type { Request } from "../http/request.ts";
 import { type ParameterDoc, textParameter } from "../http/route.ts";
 import { type Parameters, quoteForErrorMessage } from "../http/target.ts";
 
@@ -210,6 +211,18 @@ export const asOfHeader: HeaderParameters = {
       "now",
     ),
     read: (request) => ({ asOf: request.header("keva-as-of") ?? undefined }),
+  },
+};
+
+/** For changes of tokens, certificates and rules. Older nodes would refuse a query parameter. */
+export const changeHeaders = {
+  ...asOfHeader,
+  "Keva-Keep-Admin": {
+    ...textParameter(
+      "true: refuse a change by which its author loses the permission admin, or its credential.",
+      "true",
+    ),
+    read: (request: Request) => ({ keepAdmin: request.header("keva-keep-admin") === "true" }),
   },
 };
 

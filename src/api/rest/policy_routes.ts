@@ -4,9 +4,8 @@ import * as z from "zod";
 import { utf8 } from "../../base/mod.ts";
 import type { PolicyQuestion } from "../../service/mod.ts";
 import { jsonRoute, schemaValidatedBody } from "../http/define_route.ts";
-import type { Request } from "../http/request.ts";
-import { ADMIN_CHANGE_ERRORS, READ_ERRORS, type Route, textParameter } from "../http/route.ts";
-import { asOfHeader, optionalTextParameter, required } from "./parameters.ts";
+import { ADMIN_CHANGE_ERRORS, READ_ERRORS, type Route } from "../http/route.ts";
+import { changeHeaders, optionalTextParameter, required } from "./parameters.ts";
 
 /** The size limit of request bodies. It fits the longest rule, with every character escaped. */
 const BODY_BYTES_MAX = 16 * 1024;
@@ -31,18 +30,6 @@ const verdict = () => ({
   roles: z.array(z.string()),
   by: sourcedRule().nullable(),
 });
-
-// Options are sent as headers, because older nodes refuse unknown query parameters.
-export const changeHeaders = {
-  ...asOfHeader,
-  "Keva-Keep-Admin": {
-    ...textParameter(
-      "true: refuse a change by which its author loses the permission admin, or its credential.",
-      "true",
-    ),
-    read: (request: Request) => ({ keepAdmin: request.header("keva-keep-admin") === "true" }),
-  },
-};
 
 export const policyRoutes: readonly Route[] = [
   jsonRoute({

@@ -5,8 +5,7 @@ import type { NewToken } from "../../service/mod.ts";
 import { jsonRoute, mapOk, schemaValidatedBody } from "../http/define_route.ts";
 import { ADMIN_CHANGE_ERRORS, READ_ERRORS, type Route, WRITE_ERRORS } from "../http/route.ts";
 import { certificates } from "./authority_routes.ts";
-import { asOfHeader, optionalTextParameter, required } from "./parameters.ts";
-import { changeHeaders } from "./policy_routes.ts";
+import { asOfHeader, changeHeaders, optionalTextParameter, required } from "./parameters.ts";
 
 const named = () => ({
   name: z.string(),

@@ -11,6 +11,7 @@ import {
   limits,
   type Log,
   ok,
+  type Result,
 } from "../../base/mod.ts";
 import type { Check, Mutation, Revision, Write } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
@@ -72,7 +73,54 @@ const OWN_CREDENTIAL = refusal(
   "This would revoke the credential that you are using.",
 );
 
+type StoredRule = ReturnType<typeof RULES.all>[number];
+
+/** What a request ends. */
+type Ending = {
+  readonly credentials: HeldCredentials;
+  readonly endsName: boolean;
+  /** The stored rules that end with these. */
+  readonly rules: readonly StoredRule[];
+  /** The rules about an ending name that are in policy files. */
+  readonly inFiles: readonly Rule[];
+};
+
 export async function revoke(options: Options, request: Request): Answer<TokenChange> {
+  const { replica, policy } = options;
+  const { name } = request;
+  const chosen = chooseEnding(options, request);
+  if (!chosen.ok) return chosen;
+  const { credentials, endsName, rules, inFiles } = chosen.value;
+  const operationsMax = replica.state.level < LARGER_COMMANDS_FORMAT_LEVEL
+    ? limits.operationsPerCommandMax
+    : limits.operationsPerLargeCommandMax;
+  const room = Math.max(0, operationsMax - countOf(credentials) - SPARE_OPERATIONS);
+  const fitting = rules.slice(0, room);
+  const guard = policy ? policy.guardRemoval(fitting.map(({ name }) => name)) : [];
+  if (guard === null && countOf(credentials) === 0) return err(LAST_RULES);
+  const removed = guard === null ? [] : fitting;
+  const staying = [...rules.slice(removed.length).map(({ rule }) => rule), ...inFiles]
+    .filter((rule) => isRuleAbout(rule, name));
+  const changed = await store(options, request, {
+    ...{ credentials, endsName, removed, guard: guard ?? [] },
+    keepsRules: staying.length > 0,
+  });
+  if (!changed.ok) return changed;
+  const { token, login, certificates } = credentials;
+  const leases = endsName ? replica.state.leases.pool.heldBy(name) : 0;
+  const tokenId = (token ?? login)?.check.id;
+  return ok({
+    name,
+    ...await waitUntilApplied(options, changed.value),
+    ...tokenId !== undefined && { tokenId },
+    ...certificates.length > 0 && { certificates: certificates.map(certificateView) },
+    ...removed.length > 0 && { rules: removed.map(({ rule }) => ruleText(rule)) },
+    ...staying.length > 0 && { rulesOfName: staying.map(ruleText) },
+    ...leases > 0 && { leases },
+  });
+}
+
+function chooseEnding(options: Options, request: Request): Result<Ending, ServiceError> {
   const { replica, policy, required, acceptsCertificates } = options;
   const { state } = replica;
   const { name, asOf, missing } = request;
@@ -84,65 +132,53 @@ export async function revoke(options: Options, request: Request): Answer<TokenCh
   if (request.kept && includes(ended, request.kept)) return err(OWN_CREDENTIAL);
   const endsName = countOf(ended) === countOf(held);
   const role = ended.token && roleSubject(roleOfToken(name, ended.token.check.id));
-  const isOwn = (rule: Rule) =>
-    (endsName && isRuleAbout(rule, name)) || (rule.kind === "permission" && rule.subject === role);
-  const own = RULES.all(state).filter(({ rule }) => isOwn(rule));
+  const rules = RULES.all(state).filter(({ rule }) =>
+    (endsName && isRuleAbout(rule, name)) || (rule.kind === "permission" && rule.subject === role)
+  );
   const record = NAMES.get(state, name);
-  const inFiles = policy?.fileRules.filter(({ rule }) => isRuleAbout(rule, name)) ?? [];
-  const isLeftOver = own.length > 0 || (record !== undefined && record.since !== ENDED) ||
+  const inFiles = (policy?.fileRules ?? []).map(({ rule }) => rule)
+    .filter((rule) => endsName && isRuleAbout(rule, name));
+  const isLeftOver = rules.length > 0 || (record !== undefined && record.since !== ENDED) ||
     (acceptsCertificates && inFiles.length > 0 && record === undefined);
   if (countOf(held) === 0 && !isLeftOver) return err(missing);
   // A delayed request must not end what was made after it was sent.
-  if (countOf(ended) === 0 && (!endsName || own.some(({ revision }) => revision > asOf))) {
+  if (countOf(ended) === 0 && (!endsName || rules.some(({ revision }) => revision > asOf))) {
     return err({ ...missing, detail: `The name ${name} is newer than this request, and stays.` });
   }
   // Without the setting that requires credentials, there is no operator token to replace root.
   if (ended.token?.name === ROOT && !required && ENFORCEMENT.get(state)) return err(ROOT_NEEDED);
+  return ok({ credentials: ended, endsName, rules, inFiles });
+}
 
-  const credentials = planDeletions(replica, ended);
-  const operationsMax = state.level < LARGER_COMMANDS_FORMAT_LEVEL
-    ? limits.operationsPerCommandMax
-    : limits.operationsPerLargeCommandMax;
-  const fitting = own.slice(0, Math.max(0, operationsMax - countOf(ended) - SPARE_OPERATIONS));
-  const guard = policy ? policy.guardRemoval(fitting.map(({ name }) => name)) : [];
-  if (guard === null && countOf(ended) === 0) return err(LAST_RULES);
-  const removed = guard === null ? [] : fitting;
-  const staying = [...own.slice(removed.length), ...endsName ? inFiles : []]
-    .map(({ rule }) => rule).filter((rule) => isRuleAbout(rule, name));
+type Removal = Pick<Ending, "credentials" | "endsName"> & {
+  readonly removed: readonly StoredRule[];
+  readonly guard: readonly Check[];
+  /** Whether rules about the name stay, which a later holder must not inherit. */
+  readonly keepsRules: boolean;
+};
 
+async function store(options: Options, request: Request, removal: Removal): Answer<Revision> {
+  const { replica, policy, acceptsCertificates } = options;
+  const { name, missing } = request;
+  const { credentials, endsName, removed, guard, keepsRules } = removal;
+  const deletions = planDeletions(replica, credentials);
   const write = (more: readonly Mutation[]) =>
     updateAccess(options, {
-      checks: [...credentials.checks, ...guard ?? []],
-      mutations: [
-        ...credentials.mutations,
-        ...removed.map((one) => RULES.delete(one.name)),
-        ...more,
-      ],
+      checks: [...deletions.checks, ...guard],
+      mutations: [...deletions.mutations, ...removed.map((one) => RULES.delete(one.name)), ...more],
       // An invitation may have become a token, or a rule may be gone, which a retry would see.
       conflict: (failed) =>
         "of" in failed && failed.of === "token" ? missing : OUTDATED_REQUEST_ERROR,
     }, request);
-  const forgotten = endsName && record ? [NAMES.delete(name)] : [];
-  const keepsRules = staying.length > 0 || (acceptsCertificates && policy?.hasUpgradeRule);
-  const ending = keepsRules ? storeName(replica, name, ENDED) : forgotten;
-  let changed = await write([
+  const forgotten = endsName && NAMES.get(replica.state, name) ? [NAMES.delete(name)] : [];
+  const isMarked = keepsRules || (acceptsCertificates && policy?.hasUpgradeRule);
+  const ending = isMarked ? storeName(replica, name, ENDED) : forgotten;
+  const changed = await write([
     ...endsName ? ending : keepNames(replica, [name]),
-    ...ended.token || endsName ? formerOwner(options, name, ended) : [],
+    ...credentials.token || endsName ? formerOwner(options, name, credentials) : [],
   ]);
   // A lack of room must not keep a credential valid.
-  if (!changed.ok && changed.error.code === "recordsFull") changed = await write(forgotten);
-  if (!changed.ok) return changed;
-  const leases = endsName ? replica.state.leases.pool.heldBy(name) : 0;
-  const tokenId = (ended.token ?? ended.login)?.check.id;
-  return ok({
-    name,
-    ...await waitUntilApplied(options, changed.value),
-    ...tokenId !== undefined && { tokenId },
-    ...ended.certificates.length > 0 && { certificates: ended.certificates.map(certificateView) },
-    ...removed.length > 0 && { rules: removed.map(({ rule }) => ruleText(rule)) },
-    ...staying.length > 0 && { rulesOfName: staying.map(ruleText) },
-    ...leases > 0 && { leases },
-  });
+  return !changed.ok && changed.error.code === "recordsFull" ? await write(forgotten) : changed;
 }
 
 export const LAST_RULES = refusal(
