@@ -19,6 +19,7 @@ export {
   type ChangeFile,
   type ClusterFiles,
   listClusters,
+  newestRevision,
   traceText,
   unbrokenSince,
 } from "./format/chain.ts";

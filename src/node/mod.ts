@@ -21,6 +21,7 @@ export { findVersion, valueWrittenBy } from "./maintenance/repair.ts";
 export { nameTakenText } from "./members/admission.ts";
 export { capacityOf, ownQuota } from "./members/own_quota.ts";
 export { decodePeerBootRecords } from "./members/peer_starts.ts";
+export { backupIdOf } from "./backups/backup_id.ts";
 export { answerProbes } from "./members/probe.ts";
 export { resolveSeed, SEED_WARNING, seedText } from "./members/seeds.ts";
 export {

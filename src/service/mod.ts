@@ -99,7 +99,7 @@ export type * from "./types.ts";
 export { checkOperationCount } from "./validation.ts";
 export type { Watch, WatchEvent, WatchRequest } from "./watch/watch.ts";
 export { type ForeignUsers, type ImportedUsers, importUsers } from "./auth/imported_users.ts";
-export { ENDED, NAMES } from "./auth/names.ts";
+export { ENDED, holderOf, NAMES } from "./auth/names.ts";
 export { TOKENS } from "./auth/token_text.ts";
 export { WRONG_PASSWORD } from "./auth/passwords.ts";
 export type { RolePermission } from "./auth/role_rules.ts";

@@ -19,9 +19,11 @@ import {
   unpackBackup,
 } from "../../backup/mod.ts";
 import {
+  type BackupLocation,
   bytesEqual,
   CommandError,
   hex,
+  ignoreDiskError,
   ok,
   type Result,
   SETTINGS_FORMAT_LEVEL,
@@ -112,7 +114,7 @@ export async function revocationsAfter(
 async function neighboursOf(context: Context, request: Request): Promise<Neighbours | undefined> {
   const { argument, config, signal, moment } = request;
   if (argument === "-") return undefined;
-  const location = backupLocation(argument);
+  const location = followLinks(context, backupLocation(argument));
   const { place, name } = moment ? { place: location, name: "" } : splitLocation(location);
   const id = moment?.clusterId ?? parseBackupName(name.replace(/\.gz\b/, ""))?.id;
   const store = await openBackupStore(context, place, config);
@@ -124,6 +126,15 @@ async function neighboursOf(context: Context, request: Request): Promise<Neighbo
   if (others.length === 0 && id === undefined) return undefined;
   const unnamed = others.filter((one) => parseBackupName(one) === null);
   return { store, clusters: known(await listClusters(store)), unnamed, id };
+}
+
+/** A link such as `latest.snap` leads to the directory that has the later backups. */
+function followLinks({ ports: { disk } }: Context, location: BackupLocation): BackupLocation {
+  if (location.kind !== "path") return location;
+  return {
+    ...location,
+    path: ignoreDiskError(() => disk.resolve?.(location.path).path) ?? location.path,
+  };
 }
 
 type Successor = LaterState & { readonly files: ClusterFiles };

@@ -3,7 +3,14 @@
  * cluster took away later. Access that it gave later is left out like any other later write.
  */
 
-import { parseRule, roleSubject, type Rule, ruleText, UPGRADE_RULE } from "../../access/mod.ts";
+import {
+  parseCallerName,
+  parseRule,
+  roleSubject,
+  type Rule,
+  ruleText,
+  UPGRADE_RULE,
+} from "../../access/mod.ts";
 import { RECIPIENTS, type RecordSet, storedRecipients } from "../../backup/mod.ts";
 import { assert, bytesEqual, type Hash, IDENTITY_FORMAT_LEVEL } from "../../base/mod.ts";
 import { CERTIFICATE_RECORD_PREFIX } from "../../members/mod.ts";
@@ -13,6 +20,7 @@ import {
   CERTIFICATES,
   ENDED,
   ENFORCEMENT,
+  holderOf,
   NAMES,
   ruleRecord,
   RULES,
@@ -31,37 +39,63 @@ const REVOCABLE_PREFIXES = [CERTIFICATE_RECORD_PREFIX, ROLE_PREFIX];
 /** Takes the place of the last rule where an empty policy would allow everything. */
 const PLACEHOLDER = "p, role:nobody, *, admin, deny";
 
+const FULL_ACCESS = "role:full-access";
+
 type Restored = { readonly records: RecordSet; readonly level: number; readonly hash: Hash };
 
 /** Changes `restored.records`, and returns a phrase for each change that users can notice. */
 export function keepRevocations(restored: Restored, later: LaterState): string[] {
-  const { records, level, hash } = restored;
+  const { records, level } = restored;
   const hadRules = RULES.names(records).length > 0;
   const isOpenIfEmpty = level < IDENTITY_FORMAT_LEVEL && ENFORCEMENT.get(records) === undefined;
   const isEnforcedLater = !ENFORCEMENT.get(records) && ENFORCEMENT.get(later.records) === true;
   const isClosedLater = isOpenIfEmpty && !allowsEverything(later.records);
   // In an open cluster, the rules that came later have taken away all that they do not grant.
   const takesAllRules = isEnforcedLater || (isClosedLater && !hadRules);
+  const holders = holdersIn(records);
   const notes = [
     ...endCredentials(records, later),
     ...isEnforcedLater ? requireLogins(records, later) : [],
-    ...narrowRules(records, later, takesAllRules),
   ];
+  const ended = holders.difference(holdersIn(records));
+  notes.push(...narrowRules(records, later, { takesAllRules, ended }));
+  if (takesAllRules && RULES.all(later.records).some(({ rule }) => isUpgradeRule(rule))) {
+    notes.push(...keepFullAccess(restored));
+  }
   if (level >= IDENTITY_FORMAT_LEVEL) endNames(records, later);
   if (takeNewer(records, later.records.record("setting", AUTHORITY.name), "replace")) {
     notes.push("the CA is the later one");
   }
-  const hasCredentials = TOKENS.names(records).length + CERTIFICATES.names(records).length > 0;
-  const mustBeClosed = hadRules || (isClosedLater && hasCredentials);
+  const mustBeClosed = hadRules || (isClosedLater && holdersIn(records).size > 0);
   if (isOpenIfEmpty && !isEnforcedLater && mustBeClosed && RULES.names(records).length === 0) {
-    const rule = parseRule(PLACEHOLDER);
-    assert(rule.ok, "the placeholder is a rule");
-    records.set(RULES.toRecord(ruleRecord(hash, rule.value), 1));
+    addRule(restored, PLACEHOLDER);
     notes.push(
       `the rule "${PLACEHOLDER}" is added, because an empty policy would allow everything`,
     );
   }
   return notes;
+}
+
+/** The names that have a token or a certificate. */
+function holdersIn(records: RecordSource): Set<string> {
+  return new Set([...TOKENS.names(records), ...CERTIFICATES.all(records).map(holderOf)]);
+}
+
+function addRule({ records, hash }: Restored, text: string): void {
+  const rule = parseRule(text);
+  assert(rule.ok, "a restore adds only valid rules");
+  records.set(RULES.toRecord(ruleRecord(hash, rule.value), 1));
+}
+
+/** Grants what the rule of an upgrade did, in rules that lower format levels can hold. */
+function keepFullAccess(restored: Restored): string[] {
+  const names = [...holdersIn(restored.records)].filter((name) => parseCallerName(name).ok);
+  if (names.length === 0) return [];
+  for (const action of ["read", "write", "watch", "admin"]) {
+    addRule(restored, `p, ${FULL_ACCESS}, *, ${action}`);
+  }
+  for (const name of names) addRule(restored, `g, ${name}, ${FULL_ACCESS}`);
+  return [`${FULL_ACCESS} keeps the access that all names had without a policy`];
 }
 
 /** Whether the credentials of a cluster without rules would still have been allowed everything. */
@@ -135,7 +169,15 @@ function requireLogins(records: RecordSet, { records: later }: LaterState): stri
   return ["authentication stays enabled, with the later users"];
 }
 
-function narrowRules(records: RecordSet, later: LaterState, takesAll: boolean): string[] {
+/** A rule that denies stays although it was removed, unless its name is among the `ended`. */
+function narrowRules(
+  records: RecordSet,
+  later: LaterState,
+  { takesAllRules, ended }: {
+    readonly takesAllRules: boolean;
+    readonly ended: ReadonlySet<string>;
+  },
+): string[] {
   const laterRules = RULES.all(later.records);
   const denied = new Set(laterRules.flatMap(({ rule }) => deniedSubject(rule) ?? []));
   const restricts = (rule: Rule) =>
@@ -143,12 +185,13 @@ function narrowRules(records: RecordSet, later: LaterState, takesAll: boolean): 
   const notes: string[] = [];
   for (const { name, rule } of RULES.all(records)) {
     const record = records.record("policy", name) as StateRecord;
-    if (deniedSubject(rule) !== undefined || !isGone(record, later)) continue;
+    const subject = deniedSubject(rule);
+    if ((subject !== undefined && !ended.has(subject)) || !isGone(record, later)) continue;
     records.delete(record);
     notes.push(`the rule "${ruleText(rule)}" stays removed`);
   }
   for (const { name, rule } of laterRules) {
-    const isTaken = (takesAll ? !isUpgradeRule(rule) : restricts(rule)) &&
+    const isTaken = (takesAllRules ? !isUpgradeRule(rule) : restricts(rule)) &&
       takeNewer(records, later.records.record("policy", name), "add");
     if (isTaken) notes.push(`the later rule "${ruleText(rule)}" applies`);
   }

@@ -40,6 +40,7 @@ import {
   openBackupDestination,
   saveBackupTo,
 } from "../backup/stored_backup.ts";
+import { newerBackups } from "../backup/newer_backups.ts";
 import { restoreDirectory } from "../backup/restore_directory.ts";
 import { onlyLocalDirectory } from "../connect/local_nodes.ts";
 import { askClusterName } from "../io/cluster_name.ts";
@@ -57,7 +58,8 @@ With a file, the result is a backup: restore it for all nodes of the new cluster
 a directory, it is the data directory of a new cluster with a single node. It gets the node.key of the old
 directory, and its keva.toml if that lists no other node, as after "keva init" or "keva join".
 
-The file is encrypted like the cluster's other backups.
+The file is encrypted like the cluster's other backups. If those have later writes than the directories,
+restore from them instead: the command then refuses to make a directory.
 
 A damaged value is taken from another directory. Other damage is refused. With --salvage, the data is used
 up to the first write that cannot be read, items whose values no directory has are left out, and the output
@@ -85,6 +87,7 @@ export function recoverCommand(context: Context) {
     )
     .option("--cluster-name <name>", "the name of the cluster, which is asked for otherwise")
     .option("--salvage", "use the sound parts of damaged directories, although writes may be lost")
+    .option("--revive-revoked", "make a directory although the backups have later writes")
     .addOption(ageRecipientOption())
     .addOption(clearTextOption())
     .addHelpText("after", EPILOGUE)
@@ -113,6 +116,15 @@ export function recoverCommand(context: Context) {
           if (!state.ok) throw new CommandError(printableText(state.error.reason));
           return state.value;
         });
+        const newer = flags.reviveRevoked
+          ? undefined
+          : await newerBackups(context, recovery.found[0].path, loaded.state);
+        if (newer !== undefined && !isFile) {
+          throw new CommandError(
+            `${newer}; restore from the backups, or give --revive-revoked to lose the later ` +
+              "writes and revocations",
+          );
+        }
         const file = isFile ? await destinationOf(context, loaded, { target, chosen }) : undefined;
         report(context, recovery, loaded);
         const name = clusterName ?? await askClusterName(context, "nothing was recovered");
@@ -127,6 +139,9 @@ export function recoverCommand(context: Context) {
             return await toDirectory(context, loaded, single);
           }
           await toFile(context, loaded, { ...file, signal });
+          if (newer !== undefined) {
+            return context.stdout.write(`Make no cluster from this file, because ${newer}.\n`);
+          }
           const path = pathInStore(file.store, file.name);
           const key = file.encryption?.recipients.length ? " --age-identity KEY_FILE" : "";
           const step = singleNodeConfig(context, old, node) === undefined

@@ -1,6 +1,7 @@
 /** keva recover: what it makes from data directories, what it asks, and what it refuses. */
 
 import assert from "node:assert/strict";
+import { backupName, parseBackupName } from "../../../src/backup/mod.ts";
 import { utf8 } from "../../../src/base/mod.ts";
 import type { MemoryDisk } from "../../../src/memory/mod.ts";
 import type { TestCluster } from "../../../src/mod.ts";
@@ -90,6 +91,22 @@ Deno.test("recover makes the data directory of a cluster with one node", () =>
     assert.ok(!before.stdout.includes(identity as string), "the cluster has a new id");
     const again = await on(cluster, recover, { disk });
     assert.match(again.stderr, /^keva: \/new: there is data already/);
+  }));
+
+Deno.test("recover makes no cluster from data that is older than its backups", () =>
+  withDirectories(async (cluster, disk) => {
+    const recover = (to: string, ...flags: string[]) =>
+      on(cluster, ["recover", "/data", "--to", to, "--cluster-name", "keva", ...flags], { disk });
+    writeFile(disk, "/keva.toml", `${CONFIG}[backup]\nto = "/backups"\n`);
+    disk.makeDirectory("/backups");
+    await on(cluster, ["backup", "/backups"], { disk });
+    assert.equal((await recover("/first")).exit, 0);
+    const older = parseBackupName(disk.list("/backups")[0]!)!;
+    writeFile(disk, `/backups/${backupName({ ...older, revision: 2e12 })}`, "");
+    assert.match((await recover("/second")).stderr, /backups in \/backups go up to revision 2000/);
+    assert.ok(!disk.exists("/second"));
+    assert.match((await recover("/r.snap")).stdout, /Make no cluster from this file/);
+    assert.equal((await recover("/second", "--revive-revoked")).exit, 0);
   }));
 
 Deno.test("recover saves a single halted directory, and warns", () =>

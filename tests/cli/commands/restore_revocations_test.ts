@@ -138,6 +138,11 @@ Deno.test("a named file keeps the revocations of the later backups beside it, wh
   for (let count = 0; count < 5; count++) await stranger.change([token("other")]);
   writeFile(disk, "own/other.snap", stranger.disk.read(lastIn(stranger.disk, BACKUPS), 1e7));
   assert.deepEqual((await restore(disk, "own/monday.snap")).tokens, ["kept", "leaked"]);
+  const target = (path: string) => path === "own/monday.snap" ? first : path;
+  const resolve: Disk["resolve"] = (path) => ({ path: target(path), kind: "file" });
+  Object.assign(disk, { resolve });
+  assert.deepEqual((await restore(disk, "own/monday.snap")).tokens, ["kept"], "through a link");
+  Object.assign(disk, { resolve: undefined });
   writeFile(disk, "own/tuesday.snap", disk.read(second, 1e7));
   assert.deepEqual((await restore(disk, "own/monday.snap")).tokens, ["kept"]);
 });
@@ -282,6 +287,14 @@ Deno.test("a name that has ended passes nothing on", async () => {
   assert.deepEqual(ages, [["inFiles", ENDED], ["kept", 2]]);
 });
 
+Deno.test("a rule that denies stays, unless it has ended with its name", async () => {
+  const { disk, change } = await started();
+  const denials = ["p, gone, *, read, deny", "p, kept, *, read, deny"];
+  const at = await change([token("gone"), token("kept"), ...denials.map(rule)]);
+  await change([TOKENS.delete("gone"), ...denials.map(withoutRule)]);
+  assert.deepEqual((await restore(disk, BACKUPS, "--at", at)).rules, denials.slice(1));
+});
+
 Deno.test("an empty policy of before an upgrade stays open only while the rule for it does", async () => {
   const { cluster, disk, change } = await started({ levelMax: 4 });
   const at = await change([token("app")]);
@@ -292,7 +305,13 @@ Deno.test("an empty policy of before an upgrade stays open only while the rule f
   const { checks, mutations } = raiseLevelCommand(cluster.node("n1").state.records("setting"), 5);
   await change([...mutations, rule(ruleText(UPGRADE_RULE)), rule(READ)], [...checks]);
   assert.deepEqual((await restore(disk, BACKUPS, "--at", at)).rules, []);
-  await change([withoutRule(ruleText(UPGRADE_RULE))]);
+  const denial = "p, app, secret/, read, deny";
+  await change([rule(denial)]);
+  const { rules } = await restore(disk, BACKUPS, "--at", at);
+  for (const kept of [denial, "g, app, role:full-access", "p, role:full-access, *, write"]) {
+    assert.ok(rules.includes(kept), kept);
+  }
+  await change([withoutRule(ruleText(UPGRADE_RULE)), withoutRule(denial)]);
   assert.deepEqual((await restore(disk, BACKUPS, "--at", at)).rules, [READ]);
 });
 

@@ -1,0 +1,34 @@
+/** Tells whether the backups of a cluster have writes that the data directory of a node lacks. */
+
+import { listClusters, newestRevision } from "../../backup/mod.ts";
+import { catchCommandError, printableText } from "../../base/mod.ts";
+import { SYSTEM_CONFIG_FILE } from "../../host/mod.ts";
+import type { KvState } from "../../kv/mod.ts";
+import { storedRegistryOfAnyCluster } from "../../members/mod.ts";
+import { backupIdOf } from "../../node/mod.ts";
+import { nodeInDirectory } from "../connect/local_nodes.ts";
+import type { Context } from "../context.ts";
+import { warn } from "../io/messages.ts";
+import { openBackupStore } from "./stored_backup.ts";
+
+/** A phrase that says how far the backups go, or undefined if none is newer than `state`. */
+export async function newerBackups(
+  context: Context,
+  directory: string,
+  state: KvState,
+): Promise<string | undefined> {
+  // A service's directory that was moved aside has its settings in the service's file.
+  const backup = [{}, { configFile: SYSTEM_CONFIG_FILE }].values()
+    .map((flags) => catchCommandError(() => nodeInDirectory(context, directory, flags)?.backup))
+    .map((found) => found.ok ? found.value : undefined).find((one) => one?.to);
+  const origin = storedRegistryOfAnyCluster(state)?.origin;
+  if (backup?.to === undefined || origin === undefined) return undefined;
+  const store = await openBackupStore(context, backup.to, backup);
+  const clusters = await listClusters(store);
+  if (!clusters.ok) return void warn(context, `the backups may be newer, but ${clusters.error}`);
+  const own = clusters.value.find(({ id }) => backupIdOf(state, origin).startsWith(id));
+  const newest = own === undefined ? 0 : newestRevision(own);
+  if (newest <= state.applied) return undefined;
+  const place = printableText(store.location);
+  return `the backups in ${place} go up to revision ${newest}, and this data only to ${state.applied}`;
+}
