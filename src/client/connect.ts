@@ -98,13 +98,14 @@ function warnOfWait({ message }: Error): void {
 function credentialsInVariables(options: ConnectOptions): Partial<KevaClientOptions> {
   if (options.credentials !== undefined) return {};
   const token = variable("KEVA_TOKEN");
-  const hasOwnToken = (options.token ?? options.tokenFile) !== undefined;
-  if (!hasOwnToken && token && variable("KEVA_TOKEN_FILE")) {
+  // That includes a certificate, which a node would ignore beside the token of a variable.
+  const hasOwn = CREDENTIALS.some((name) => options[name] !== undefined);
+  if (!hasOwn && token && variable("KEVA_TOKEN_FILE")) {
     throw invalidArgument("KEVA_TOKEN and KEVA_TOKEN_FILE are both set", "Unset one of them.");
   }
   const hasOwnTls = options.fetch !== undefined;
   const found = {
-    ...!hasOwnToken &&
+    ...!hasOwn &&
       (token ? { token } : { tokenFile: variable("KEVA_TOKEN_FILE") }),
     ...!hasOwnTls && options.caFile === undefined && { caFile: variable("KEVA_CACERT") },
     ...!hasOwnTls && options.certFile === undefined &&
@@ -113,7 +114,6 @@ function credentialsInVariables(options: ConnectOptions): Partial<KevaClientOpti
   const used = Object.fromEntries(Object.entries(found).filter(([, value]) => value !== undefined));
   // The credentials of the environment may be stronger than those that were meant.
   const missing = CREDENTIALS.find((name) => name in options && options[name] === undefined);
-  const hasOwn = CREDENTIALS.some((name) => options[name] !== undefined);
   if (missing === undefined || hasOwn || !CREDENTIALS.some((name) => name in used)) return used;
   throw invalidArgument(
     `the option ${missing} is undefined`,

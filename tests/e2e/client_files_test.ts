@@ -61,7 +61,8 @@ Deno.test("docs/client.md: a program waits for the cluster, and outlasts its cre
       await restart(() => {
         for (const file of ["token.mjs", "cert.mjs"]) {
           for (const { program, run } of runtimes) {
-            programs.push(new RunningProcess(program, { args: [...run, file], cwd, env: {} }));
+            const env = { KEVA_TOKEN: "overridden-by-both" };
+            programs.push(new RunningProcess(program, { args: [...run, file], cwd, env }));
           }
         }
         return allSay("waiting for Keva: no node answers");

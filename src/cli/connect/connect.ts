@@ -24,10 +24,12 @@ import {
   createClientTls,
   credentialFiles,
   type TlsFlags,
+  TOKEN_VARIABLES,
   type TokenFlags,
   tokenFromFlagsOrEnv,
 } from "./credentials.ts";
 import { FollowedProfile } from "./followed_profile.ts";
+import { requireOneOrigin } from "./one_origin.ts";
 import {
   isCertificateSubset,
   isExposedUrl,
@@ -59,15 +61,14 @@ const [SHELL_ENDPOINTS, SHELL_PROFILE] = ["--endpoints", "--profile"];
 const CLUSTER_VARIABLES = [
   "KEVA_ENDPOINTS",
   "KEVA_PROFILE",
-  "KEVA_TOKEN",
-  "KEVA_TOKEN_FILE",
+  ...TOKEN_VARIABLES,
   "KEVA_CACERT",
   SHELL_DIRECTORY,
 ];
 
 const NAMING_VARIABLES = ["KEVA_ENDPOINTS", "KEVA_PROFILE"];
 const NODE_VARIABLES = ["KEVA_CONFIG_FILE", "KEVA_WORKING_DIRECTORY"];
-const CREDENTIAL_VARIABLES = ["KEVA_TOKEN", "KEVA_TOKEN_FILE", "KEVA_CERT"];
+const CREDENTIAL_VARIABLES = [...TOKEN_VARIABLES, "KEVA_CERT"];
 
 /**
  * Returns a client for the cluster that the options select. `first` is the node to try first, if
@@ -157,15 +158,27 @@ export function createClusterFetch(
   return guard(trust?.fetch ?? context.fetch);
 }
 
-/** The environment variables, without those that `--profile` or `-w` overrides. */
-export function envWithoutProfileConflicts(
-  { env }: Context,
-  { profile, workingDirectory }: Pick<ConnectOptions, "profile" | "workingDirectory">,
+/** The environment variables, without those that the flags override. */
+export function envWithoutOverridden(
+  { env, emptyVariables = [] }: Context,
+  { profile, workingDirectory, cert, token, tokenFile }: Omit<ConnectOptions, "timeout">,
 ): Record<string, string> {
   if (profile !== undefined && workingDirectory !== undefined) {
     throw usageError("give --profile or --working-directory, not both");
   }
-  const ignored = (profile ?? workingDirectory) === undefined ? [] : CLUSTER_VARIABLES;
+  const flag = profile !== undefined ? "--profile" : workingDirectory !== undefined ? "-w" : null;
+  const hasIdentity = (cert ?? token ?? tokenFile) !== undefined;
+  // The token in a variable may be for another cluster, or one that was chosen for its few rights.
+  const variable = TOKEN_VARIABLES.find((name) => name in env || emptyVariables.includes(name));
+  const isForOther = "KEVA_ENDPOINTS" in env || (env["KEVA_PROFILE"] ?? profile) !== profile;
+  if (flag && variable && !hasIdentity && !isForOther) {
+    throw usageError(
+      `${variable} is set, but ${flag} brings its own token; unset the variable, or give the ` +
+        "token with --token-file",
+    );
+  }
+  // A node ignores the certificate of a request that has a token.
+  const ignored = [...flag ? CLUSTER_VARIABLES : [], ...hasIdentity ? TOKEN_VARIABLES : []];
   return Object.fromEntries(Object.entries(env).filter(([name]) => !ignored.includes(name)));
 }
 
@@ -175,7 +188,22 @@ export async function resolveConnectionSettings(
   options: ConnectOptions,
   first?: string,
 ): Promise<ClusterConnectionSettings> {
-  const context = { ...outer, env: envWithoutProfileConflicts(outer, options) };
+  const context = { ...outer, env: envWithoutOverridden(outer, options) };
+  const target = await chooseUnlessEmpty(context, options, first);
+  const { isGiven, endpoints } = target;
+  // The shell has checked its own endpoints once for all commands.
+  if (isGiven && endpoints.length > 1 && context.shellClientFor?.(endpoints) === undefined) {
+    const clientOf = (url: string) => createClusterClient(context, { ...target, endpoints: [url] });
+    await requireOneOrigin(endpoints, { clientOf, clock: context.ports.clock });
+  }
+  return target;
+}
+
+async function chooseUnlessEmpty(
+  context: Context,
+  options: ConnectOptions,
+  first: string | undefined,
+): Promise<ClusterConnectionSettings> {
   const isNamed = (options.profile ?? options.workingDirectory) !== undefined ||
     SHELL_DIRECTORY in context.env || SHELL_PROFILE in context.env;
   if (isNamed) return await chooseSettings(context, options, first);
@@ -236,7 +264,7 @@ async function chooseSettings(
   }
   if (isOpen && !(configured !== null && "KEVA_CONFIG_FILE" in context.env)) {
     const { requireOneCluster } = await import("./one_cluster.ts");
-    await requireOneCluster(context, { profile, timeoutMs: given.timeoutMs });
+    requireOneCluster(context, profile);
   }
   const areVariables = (options.endpoints ?? options.profile) === undefined &&
     !(SHELL_ENDPOINTS in context.env || SHELL_PROFILE in context.env);

@@ -56,7 +56,9 @@ export type TokenFlags = {
 
 const FILE_BYTES_MAX = 4096;
 
-/** The token from a flag, else from a variable. Undefined if there is none. */
+export const TOKEN_VARIABLES = ["KEVA_TOKEN", "KEVA_TOKEN_FILE"];
+
+/** The token, if there is one. `context` must lack the variables that the flags override. */
 export function tokenFromFlagsOrEnv(context: Context, options: TokenFlags): Secret | undefined {
   const { token, tokenFile } = options;
   if (token !== undefined && tokenFile !== undefined) {
@@ -64,7 +66,7 @@ export function tokenFromFlagsOrEnv(context: Context, options: TokenFlags): Secr
   }
   if (token !== undefined) return checked("--token", token);
   const { KEVA_TOKEN } = context.env;
-  if (tokenFile === undefined && KEVA_TOKEN !== undefined) {
+  if (KEVA_TOKEN !== undefined) {
     if (!("KEVA_TOKEN_FILE" in context.env)) return checked("KEVA_TOKEN", KEVA_TOKEN);
     throw usageError("KEVA_TOKEN and KEVA_TOKEN_FILE are both set; unset one of them");
   }
@@ -79,9 +81,7 @@ export function credentialFiles(context: Context, options: TokenFlags & TlsFlags
   };
 }
 
-/** Undefined if a token that is given as text takes precedence. */
-function tokenPath(context: Context, { token, tokenFile: given }: TokenFlags): string | undefined {
-  if (given === undefined && (token ?? context.env["KEVA_TOKEN"]) !== undefined) return undefined;
+function tokenPath(context: Context, { tokenFile: given }: TokenFlags): string | undefined {
   const source = { flag: "--token-file", given, variable: "KEVA_TOKEN_FILE" };
   return checkedPathFromFlagOrEnv(context, source);
 }

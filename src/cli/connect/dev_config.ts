@@ -29,6 +29,8 @@ export type DevCluster = {
   readonly config: ClusterConfig;
 };
 
+export type DevPorts = Pick<NodeConfig, "address" | "userPort" | "peerPort">;
+
 export type DevNode = NodeConfig & {
   /** The index of the node in the order in which the nodes were created. */
   readonly position: number;
@@ -38,10 +40,15 @@ export type DevNode = NodeConfig & {
   readonly cutsFile: string;
 };
 
-/** Reads the configuration in the data directory, or writes a new one. */
+/**
+ * Reads the configuration in the data directory, or writes a new one. `checkPorts` comes before
+ * that, because commands in this directory would take a cluster that never ran for a real one.
+ */
 export async function prepareDevCluster(
   context: Context,
-  options: DevOptions,
+  { checkPorts, ...options }: DevOptions & {
+    checkPorts(nodes: readonly DevPorts[]): Promise<void>;
+  },
 ): Promise<DevCluster> {
   const configFile = `${options.data}/${CONFIG_FILE}`;
   const isNew = !context.ports.disk.exists(configFile);
@@ -58,7 +65,12 @@ export async function prepareDevCluster(
     throw new CommandError("the added nodes of this cluster keep their ports; leave out --port");
   }
   if (isNew || options.port !== undefined) {
-    await writeTextFile(context, configFile, devConfig(nodes, options.port ?? PORT_DEFAULT));
+    const planned = Array.from({ length: nodes }, (_, at) => {
+      const userPort = (options.port ?? PORT_DEFAULT) + at;
+      return { address: "127.0.0.1", userPort, peerPort: userPort + PEER_PORT_OFFSET };
+    });
+    await checkPorts(planned);
+    await writeTextFile(context, configFile, devConfig(planned));
   }
   const loaded = readConfig(context, { configFile });
   if (loaded.config.tls !== undefined) {
@@ -70,19 +82,21 @@ export async function prepareDevCluster(
         `${names} (${originText(loaded.origin(["tls", key]))})`,
     );
   }
-  return { data: options.data, configFile, config: loaded.config };
+  const cluster = { data: options.data, configFile, config: loaded.config };
+  await checkPorts(devNodes(context, cluster));
+  return cluster;
 }
 
-function devConfig(nodes: number, port: number): string {
+function devConfig(nodes: readonly DevPorts[]): string {
   let text =
     "# Written by keva dev. Settings may be added here; keva.toml.example explains them.\n";
-  for (let i = 0; i < nodes; i++) {
+  for (const [i, { address, userPort, peerPort }] of nodes.entries()) {
     text += `
 [[node]]
 identity = "host${i + 1}"
-address = "127.0.0.1"
-keva_port = "${port + PEER_PORT_OFFSET + i}"
-user_port = "${port + i}"
+address = "${address}"
+keva_port = "${peerPort}"
+user_port = "${userPort}"
 wait_time = "1"
 `;
   }

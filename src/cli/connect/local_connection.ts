@@ -201,7 +201,7 @@ async function atNodeThatShouldRun(
 }
 
 /** Completes the user's settings from a node's directory. Throws {@link NodeFilesDenied}. */
-export function atNode(context: Context, given: Settings, node: Config): Settings {
+function atNode(context: Context, given: Settings, node: Config): Settings {
   const authorities = given.trust?.authorities ?? caCertificatesOf(context, node);
   const made = authorities === given.trust?.authorities
     ? undefined

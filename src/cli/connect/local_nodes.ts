@@ -175,7 +175,7 @@ function configFlagsFor(
   // The service does not read the keva.toml of the current directory, which anybody may have made.
   const isSystem = isOfService(directory);
   if (hasOwn && !isSystem) return { workingDirectory };
-  const ofDev = `${directoryOf(directory)}/${CONFIG_FILE}`;
+  const ofDev = `${directory === "." ? ".." : directoryOf(directory)}/${CONFIG_FILE}`;
   // With -w alone, `keva serve` takes only settings from the service's file, and never its nodes.
   const usesSystemFile = directory === SYSTEM_DIRECTORY && isThere(context, SYSTEM_CONFIG_FILE) &&
     (given.workingDirectory === undefined || !isCluster(context, SYSTEM_CONFIG_FILE));

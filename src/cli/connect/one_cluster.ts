@@ -3,27 +3,21 @@
  * files of this directory and the nodes of this machine do not all mean the same one.
  */
 
-import { catchCommandError, CommandError, ignoreDiskError } from "../../base/mod.ts";
-import { KevaClient, KevaError } from "../../client/mod.ts";
+import { catchCommandError, CommandError, hostAndPort, ignoreDiskError } from "../../base/mod.ts";
 import type { Config } from "../../config/mod.ts";
 import { DEV_CONFIG_FILE, hasConfigFile } from "../../host/mod.ts";
+import { decodeRegistry } from "../../members/mod.ts";
+import { readSideFile } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
 import { listedClusters } from "./configured_nodes.ts";
 import { DEV_DIRECTORY } from "./dev_config.ts";
-import { atNode, localNodes, nodeAsChoice, urlsOf } from "./local_connection.ts";
+import { localNodes, nodeAsChoice, urlsOf } from "./local_connection.ts";
 import { type Choice, isOfService, twoClustersError } from "./local_nodes.ts";
 import type { Profile } from "./profiles.ts";
 
-type Candidate = Choice & {
-  readonly urls: readonly string[];
-  readonly origin?: string;
-  readonly node?: Config;
-};
+type Candidate = Choice & { readonly urls: readonly string[]; readonly origin?: string };
 
-export async function requireOneCluster(
-  context: Context,
-  { profile, timeoutMs }: { readonly profile: Profile | undefined; readonly timeoutMs: number },
-): Promise<void> {
+export function requireOneCluster(context: Context, profile: Profile | undefined): void {
   const listed = listedClusters(context);
   const [first, ...others]: Candidate[] = [...profile ? [ofProfile(profile)] : [], ...listed];
   if (first === undefined) return;
@@ -34,12 +28,12 @@ export async function requireOneCluster(
   if (!found.ok && isMistyped) throw new CommandError(found.error);
   const nodes = (found.ok ? found.value : [])
     .filter((node) => listed.length === 0 || !isOfService(node.workingDirectory))
-    .filter((node) => !isOfDev(context, node));
+    .filter((node) => !isOfDev(context, node))
+    .flatMap((node) => ofNode(context, node) ?? []);
   const known = new Set(first.urls);
-  for (const other of [...others, ...nodes.map(ofNode)]) {
-    const { urls, origin } = other.urls.some((url) => known.has(url)) || other.node === undefined
-      ? other
-      : await askNode(context, other.node, timeoutMs);
+  // Nodes come first, because only -w brings the credentials of a restored copy.
+  for (const other of [...nodes, ...others]) {
+    const { urls, origin } = other;
     const isSame = urls.some((url) => known.has(url)) ||
       (origin !== undefined && origin === first.origin);
     if (!isSame) throw twoClustersError(first, other);
@@ -58,31 +52,20 @@ function ofProfile({ name, endpoints, members, origin }: Profile): Candidate {
   return { what, how, urls: [...endpoints, ...members], origin };
 }
 
-function ofNode(node: Config): Candidate {
-  return { ...nodeAsChoice(node), urls: urlsOf(node), node };
-}
-
 /**
  * A node may have joined after a list was written, and a restored copy has the name and the CA of
- * its original. Only the node can tell to which cluster it belongs.
+ * its original, so the node's own list of members decides. Undefined if it has left its cluster.
  */
-async function askNode(
-  context: Context,
-  node: Config,
-  timeoutMs: number,
-): Promise<Pick<Candidate, "urls" | "origin">> {
-  try {
-    const none = { endpoints: [], isGiven: false, token: undefined, trust: undefined, timeoutMs };
-    const { endpoints, token, trust = context } = atNode(context, none, node);
-    const client = new KevaClient({
-      ...{ endpoints, timeoutMs, fetch: trust.fetch, discover: false },
-      ...token && { token: token.reveal() },
-    });
-    const answer = await client.endpoints();
-    const scheme = node.tls === undefined ? "http" : "https";
-    return { ...answer, urls: answer.endpoints.map((address) => `${scheme}://${address}`) };
-  } catch (error) {
-    if (error instanceof KevaError || error instanceof CommandError) return { urls: [] };
-    throw error;
-  }
+function ofNode({ ports }: Context, node: Config): Candidate | undefined {
+  const own = { ...nodeAsChoice(node), urls: urlsOf(node) };
+  const file = readSideFile({ ...ports, path: node.workingDirectory }, "members");
+  const registry = file.ok && file.value !== undefined ? decodeRegistry(file.value) : undefined;
+  if (!registry?.ok || registry.value.origin === "") return own;
+  const { origin, entries } = registry.value;
+  if (entries.length === 0) return undefined;
+  const scheme = node.tls === undefined ? "http" : "https";
+  const members = entries.map(({ location }) =>
+    `${scheme}://${hostAndPort(location.host, location.userPort)}`
+  );
+  return { ...own, origin, urls: [...own.urls, ...members] };
 }

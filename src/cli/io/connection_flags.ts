@@ -23,12 +23,13 @@ export function connectionWords(options: ConnectionFlags): string[] {
   });
 }
 
-/** Adds the flags of `keva shell` and the profile of `KEVA_PROFILE`, which a printed command may lack. */
+/** Adds the flags of `keva shell`, and the cluster that a variable names only for this command. */
 export function withImpliedFlags<T extends ConnectionFlags>({ env }: Context, given: T): T {
   const ofShell = Object.entries(FLAGS).map(([name, flag]) => [name, env[flag]]);
   const options: T = { ...Object.fromEntries(ofShell), ...given };
-  // The flag would make the command ignore these variables.
+  if ((options.profile ?? options.workingDirectory) !== undefined) return options;
+  const endpoints = options.endpoints ?? env["KEVA_ENDPOINTS"];
+  // --profile does not go with these variables.
   const hasOthers = Object.keys(env).some((name) => /^KEVA_(ENDPOINTS|TOKEN|CACERT)/.test(name));
-  const isNamed = (options.profile ?? options.workingDirectory) !== undefined;
-  return hasOthers || isNamed ? options : { ...options, profile: env["KEVA_PROFILE"] };
+  return { ...options, endpoints, profile: hasOthers ? undefined : env["KEVA_PROFILE"] };
 }

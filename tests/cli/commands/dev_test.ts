@@ -152,8 +152,9 @@ Deno.test("dev refuses a number of nodes that differs from its data", async () =
 });
 
 Deno.test("dev refuses a port in use before it starts a node", async () => {
-  const { children, exit, stderr } = dev([], { portsInUse: [3812] });
+  const { children, exit, stderr, context } = dev([], { portsInUse: [3812] });
   assert.equal(await exit, 1);
+  assert.ok(!context.ports.disk.exists("./keva-data/keva.toml"));
   assert.equal(children.length, 0);
   assert.equal(
     stderr(),

@@ -204,7 +204,8 @@ laptopTest(
         /warning: https:..copy:380 does not belong/,
       );
     }
-    assert.deepEqual(site.arrived.filter(({ authorization }) => authorization !== null), []);
+    const atCopy = site.arrived.filter(({ url }) => url.includes("//copy"));
+    assert.deepEqual(new Set(atCopy.map(({ authorization }) => authorization)), new Set([null]));
     await laptop.ok(["put", "a", "1", "-e", "https://down,https://balancer"]);
     await laptop.ok(["put", "a", "1", "-e", "https://copy", "--token", copy.adminToken]);
 

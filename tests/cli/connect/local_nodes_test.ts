@@ -4,8 +4,11 @@ import assert from "node:assert/strict";
 import { type Disk, DiskError, ok, utf8 } from "../../../src/base/mod.ts";
 import { resolveConnectionSettings } from "../../../src/cli/connect/connect.ts";
 import type { Context } from "../../../src/cli/mod.ts";
+import { encodeRegistry } from "../../../src/members/mod.ts";
+import { nativeHash } from "../../../src/platform/mod.ts";
+import { prependChecksum } from "../../../src/storage/files/side_files.ts";
 import { keva, world, type WorldOptions } from "../fake_context.ts";
-import { authorityNamed, diskWith, FOLDER, machine, Site } from "../machines.ts";
+import { authorityNamed, diskWith, FOLDER, machine, Site, writeFile } from "../machines.ts";
 
 const SYSTEM = "/var/lib/keva";
 
@@ -118,18 +121,35 @@ Deno.test("a command that finds two clusters names both, and asks neither", asyn
   assert.match(await asked({ files: PROFILE, env: variables }), /names no node of far/);
 });
 
-Deno.test("a node counts as part of the profile's cluster if it has the same origin", async () => {
-  for (
-    const [origin, expected] of [["1", /no node answers at far:1/], ["2", /two clusters/]] as const
-  ) {
-    const { options, fetch: refuse } = setUp({ files: { ...PROFILE, ...node(SYSTEM, "sys") } });
-    const fetch: Context["fetch"] = (input, init) =>
-      String(input).startsWith("https://10.0.0.1:3801/v1/members/endpoints")
-        ? Promise.resolve(Response.json({ origin, endpoints: ["10.0.0.1:3801"] }))
-        : refuse(input, init);
-    const overrides = { ...options.overrides, tlsFetch: () => ok(fetch) };
-    assert.match((await keva(["get", "a"], { ...options, overrides })).stderr, expected);
+Deno.test("a node is a second cluster if it has another origin, and has not been removed", async () => {
+  const said = async (origin: string, hosts: string[]) => {
+    const { options } = setUp({ files: { ...PROFILE, ...node(SYSTEM, "sys") } });
+    const entries = hosts.map((host) => ({
+      ...{ id: host, directory: "", isFounder: false, keys: [], version: "" },
+      desiredRole: "voter" as const,
+      location: { host, peerPort: 2, userPort: 1 },
+    }));
+    const file = prependChecksum(nativeHash(), encodeRegistry({ origin, revision: 1, entries }));
+    writeFile(options.disk, `${SYSTEM}/members`, file);
+    return (await keva(["get", "a"], options)).stderr;
+  };
+  assert.match(await said("2", ["sys"]), /two clusters/);
+  for (const hosts of [["sys", "far"], []]) {
+    assert.match(await said("2", hosts), /answers at far:1/);
   }
+  assert.match(await said("1", ["sys"]), /answers at far:1/);
+});
+
+Deno.test("a token in a variable is neither used beside --cert, nor dropped for a stronger one", async () => {
+  const files = { ...PROFILE, ...node("/d", "named"), "/web.pem": "" };
+  const env = { KEVA_TOKEN: "narrow" };
+  const certified = ["--cert", "/web.pem", "--key", "/web.pem"];
+  assert.equal(await asked({ files, env }, "status", ...certified), "https://far:1 -");
+  for (const flags of [["--profile", "far"], ["-w", "/d"]]) {
+    assert.match(await asked({ files, env }, "status", ...flags), /KEVA_TOKEN is set, but/);
+  }
+  const ofOther = { ...env, KEVA_ENDPOINTS: "e:1" };
+  assert.match(await asked({ files, env: ofOther }, "status", "--profile", "far"), / of-ann$/);
 });
 
 Deno.test("an empty variable selects neither another cluster nor other credentials", async () => {

@@ -2,13 +2,12 @@
 
 import { Argument, Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import { CommandError } from "../../../base/mod.ts";
-import type { NodeConfig } from "../../../config/mod.ts";
 import { probeListenError } from "../../../setup/mod.ts";
 import type { Context } from "../../context.ts";
 import {
   DEV_DIRECTORY,
-  devNodes,
   type DevOptions,
+  type DevPorts,
   prepareDevCluster,
 } from "../../connect/dev_config.ts";
 import { wholeNumberParser } from "../../io/options.ts";
@@ -88,8 +87,10 @@ async function dev(
 ): Promise<void> {
   // Opening the log makes output non-blocking, so that a paused terminal cannot stop the nodes.
   context.openLog({ level: "info", format: "text" });
-  const cluster = await prepareDevCluster(context, options);
-  await checkPorts(context, devNodes(context, cluster));
+  const cluster = await prepareDevCluster(context, {
+    ...options,
+    checkPorts: (nodes) => checkPorts(context, nodes),
+  });
   const logs = new DevNodeLogs(context, { showsAll: options.logs === true });
   const run = new DevProcesses(context, cluster, logs);
   const handler = new DevRequestHandler(context, cluster, run);
@@ -102,7 +103,7 @@ async function dev(
 }
 
 /** Fails early if a port is taken, because that error would get lost in the logs of the nodes. */
-async function checkPorts(context: Context, nodes: readonly NodeConfig[]): Promise<void> {
+async function checkPorts(context: Context, nodes: readonly DevPorts[]): Promise<void> {
   for (const { address, userPort, peerPort } of nodes) {
     for (const port of [userPort, peerPort]) {
       const error = await probeListenError(context.ports.network, address, port);

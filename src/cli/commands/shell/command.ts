@@ -9,7 +9,7 @@ import { clientCommand } from "../../io/options.ts";
 import { ShellHistory } from "./history.ts";
 import { followMembers } from "./members.ts";
 import { splitWords } from "./words.ts";
-import { envWithoutProfileConflicts } from "../../connect/connect.ts";
+import { envWithoutOverridden } from "../../connect/connect.ts";
 
 const EPILOGUE = `
 Each line is a command without "keva", with quotes and backslashes as in other shells. The options
@@ -59,17 +59,11 @@ type RunLine = (words: readonly string[]) => Promise<number>;
 
 /** Turns the shell's options into `KEVA_…` variables, so that they apply to every command. */
 function environment(context: Context, command: Command): Readonly<Record<string, string>> {
-  const env = envWithoutProfileConflicts(context, {
-    profile: command.getOptionValue("profile" as never),
-    workingDirectory: command.getOptionValue("workingDirectory" as never),
-  });
+  const env = envWithoutOverridden(context, command.opts());
   for (const option of command.options) {
     const name = option.attributeName();
     const value: unknown = command.getOptionValue(name as never);
     if (typeof value !== "string") continue;
-    // A command refuses both variables together.
-    if (name === "tokenFile") delete env["KEVA_TOKEN"];
-    if (name === "token") delete env["KEVA_TOKEN_FILE"];
     env[`--${option.name()}`] = value;
     env[`KEVA_${option.name().replaceAll("-", "_").toUpperCase()}`] = value;
   }
