@@ -831,8 +831,13 @@ export class KevaClient {
     await this.#send({ method: "PUT", ...about, ...jsonRequest({ quotaBytes }) }, options);
   }
 
-  async removeQuota(prefix: Bytes, options: CallOptions = {}): Promise<void> {
+  async removeQuota(
+    prefix: Bytes,
+    options: CallOptions & { readonly all?: boolean | undefined } = {},
+  ): Promise<void> {
+    options = checked(options, known.QUOTA);
     const target = quotaTarget(prefix);
+    checkLimits([prefix], options.all);
     await this.#send({ method: "DELETE", target, asOf: new AsOfRevisionHeader() }, options);
   }
 

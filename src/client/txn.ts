@@ -2,18 +2,17 @@
 
 import { base64, bytesFromJsonField, pickLeaseOrExpiry } from "./json_fields.ts";
 import type {
-  Bytes,
   Transaction,
   TransactionAnswer,
   TransactionCheck,
   TransactionResult,
   TransactionStep,
 } from "./types.ts";
-import { checkLimits } from "./arguments.ts";
 import { bytesOf, isBinary, wellFormed } from "./key_target.ts";
 import { undefinedOption } from "./options.ts";
 
 export const TXN_ROUTE = "/v1/storage/txn";
+const RANGE_LIMITS = ["prefix", "start", "end"];
 
 export function transactionToJson(transaction: Transaction): string {
   if ("checks" in transaction && transaction.checks === undefined) throw undefinedOption("checks");
@@ -43,7 +42,9 @@ export function parseTransactionAnswer(json: Record<string, unknown>): Transacti
  */
 function encoded(operation: TransactionCheck | TransactionStep): Record<string, unknown> {
   const fields: Record<string, unknown> = {};
-  for (const [name, value] of Object.entries(withCheckedRange(operation))) {
+  for (const [name, value] of Object.entries(operation)) {
+    // JSON would drop it, and the range would reach further.
+    if (value === undefined && RANGE_LIMITS.includes(name)) throw undefinedOption(name);
     if (typeof value === "string") wellFormed(value);
     if (isBinary(value)) fields[`${name}Base64`] = base64(bytesOf(value as Uint8Array));
     else if (name === "ttlMs" && value !== undefined) {
@@ -51,20 +52,6 @@ function encoded(operation: TransactionCheck | TransactionStep): Record<string, 
     } else fields[name] = typeof value === "bigint" ? String(value) : value;
   }
   return fields;
-}
-
-/** A limit that is empty or missing would widen the range. */
-function withCheckedRange(operation: TransactionCheck | TransactionStep): object {
-  if (!("op" in operation) || operation.op !== "delete-range") return operation;
-  const { all, ...step } = operation;
-  // "keva txn" passes steps on as they are in JSON.
-  const limits = step as Partial<Record<string, Bytes>>;
-  const has = (name: string) => Boolean((limits[name] ?? limits[`${name}Base64`])?.length);
-  const isBounded = has("prefix") || (has("start") && has("end"));
-  if (!isBounded || Object.values(limits).includes(undefined)) checkLimits([undefined], all);
-  // Nodes before 0.5.0 refuse the field, so it is sent only where it is needed.
-  const hasEmpty = Object.values(step).some((limit) => limit?.length === 0);
-  return all && (hasEmpty || !isBounded) ? { ...step, all } : step;
 }
 
 function resultOf(result: Record<string, unknown>): TransactionResult {

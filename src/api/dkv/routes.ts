@@ -143,6 +143,11 @@ function pairOf(json: Result<unknown, string>): Parsed<{ key: Uint8Array; value:
   if (!json.ok) return err(refusal("bodyInvalid", `${json.error} ${FORM}`));
   const pair = pairSchema.safeParse(json.value);
   if (!pair.success) return err(refusal("bodyInvalid", FORM));
+  const fields = Object.keys(json.value as object);
+  // A misspelled "value" would otherwise empty the key.
+  if (!fields.includes("value") && fields.some((name) => name !== "key")) {
+    return err(refusal("bodyInvalid", `The body has an unknown field, and no value. ${FORM}`));
+  }
   const [key, value] = [bytesOf(pair.data.key), bytesOf(pair.data.value)];
   if (key !== undefined && value !== undefined) return ok({ key, value });
   const which = key === undefined ? "key" : "value";

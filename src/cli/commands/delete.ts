@@ -17,7 +17,7 @@ import {
   timeoutOption,
 } from "../io/options.ts";
 import { failIfPartial } from "../io/partial.ts";
-import { checkPrefixReach, rawPrefixOption } from "../io/prefix_reach.ts";
+import { checkPrefixReach, isFolder, rawPrefixOption } from "../io/prefix_reach.ts";
 import { checkUndoFits, planUndo, type UndoPlan, type UndoScope } from "../history/undo_plan.ts";
 import { withImpliedFlags } from "../io/connection_flags.ts";
 
@@ -90,10 +90,24 @@ export function deleteCommand(context: Context) {
       if (options.all) throw usageError("--all needs --prefix and an empty key");
       const key = parseKey(text, options);
       const client = await connect(context, options);
+      if (isFolder(key)) await checkNoFolder(client, key);
       const answer = await client.delete(key, clientWriteOptions(options));
       const words = answer.existed ? "deleted" : "there was nothing to delete";
       context.stdout.write(`${options.json ? JSON.stringify(answer) : words}\n`);
     });
+}
+
+/** Fails if there is no key `prefix`, but there are keys under it, which the user has probably meant. */
+async function checkNoFolder(client: KevaClient, prefix: Uint8Array): Promise<void> {
+  const first = await client.list({ prefix, limit: 1, onPartial: () => {} }).next().catch(() =>
+    null
+  );
+  if (first?.done !== false || first.value.key.length === prefix.length) return;
+  throw new CommandError(
+    `there is no key ${
+      printedKey(prefix)
+    }, so nothing was deleted; add --prefix to delete the keys under it`,
+  );
 }
 
 async function checkUndo(
@@ -170,7 +184,7 @@ async function deleteRange(
   asJob?: string,
 ): Promise<Deletion> {
   const { results, revision } = await keva.txn({
-    then: [{ op: "delete-range", ...range, all: true }],
+    then: [{ op: "delete-range", ...range, ...range.prefix.length === 0 && { all: true } }],
   }, {
     asJob,
   });

@@ -78,7 +78,7 @@ function removeCommand(context: Context) {
     .description("Removes the quota of a prefix. Its items stay.")
     .action(async (text, options) => {
       const prefix = prefixOf(text, options);
-      await (await connect(context, options)).removeQuota(prefix);
+      await (await connect(context, options)).removeQuota(prefix, { all: true });
       context.stdout.write(`removed the quota of ${shown(prefix)}\n`);
     });
 }

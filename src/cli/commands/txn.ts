@@ -14,12 +14,7 @@ import {
   idempotencyKeyOption,
   timeoutOption,
 } from "../io/options.ts";
-import {
-  allKeysOption,
-  checkPrefixReach,
-  rawPrefixOption,
-  type ReachFlags,
-} from "../io/prefix_reach.ts";
+import { checkPrefixReach, rawPrefixOption, type ReachFlags } from "../io/prefix_reach.ts";
 
 const EPILOGUE = `
 Input and output are JSON in the format of POST /v1/storage/txn. If all "checks" hold, the steps
@@ -41,7 +36,6 @@ export function txnCommand(context: Context) {
     .option("-f, --file <path>", "the same as FILE")
     .option("--json", "has no effect, because the output is always JSON")
     .addOption(rawPrefixOption())
-    .addOption(allKeysOption())
     .addOption(idempotencyKeyOption())
     .addOption(timeoutOption())
     .addHelpText("after", EPILOGUE)
@@ -94,23 +88,17 @@ function faultIn(json: unknown): string | null {
 
 function checkDeletedRanges(transaction: Transaction, flags: ReachFlags): void {
   for (const step of [...transaction.then ?? [], ...transaction.else ?? []]) {
-    if (step.op !== "delete-range") continue;
-    if (flags.all) Object.assign(step, { all: true });
-    const [prefix, start, end] = ["prefix", "start", "end"].map((name) => bytesIn(step, name));
-    if (prefix) checkPrefixReach(prefix, flags);
-    else if (!flags.all && !(start?.length && end?.length)) {
-      throw usageError(
-        "a delete-range has an empty or missing start or end; name a key, or add --all",
-      );
-    }
+    const prefix = step.op === "delete-range" ? prefixIn(step) : undefined;
+    if (prefix?.length) checkPrefixReach(prefix, flags);
   }
 }
 
-/** Undefined if the field is absent or malformed, which the node reports. */
-function bytesIn(step: Readonly<Record<string, unknown>>, name: string): Uint8Array | undefined {
-  const [text, encoded] = [step[name], step[`${name}Base64`]];
-  if (typeof text === "string") return utf8(text);
-  return typeof encoded === "string" ? fromBase64(encoded) ?? undefined : undefined;
+/** Undefined if it is absent or malformed. The node judges that, and an empty one. */
+function prefixIn(
+  { prefix, prefixBase64 }: Readonly<Record<string, unknown>>,
+): Uint8Array | undefined {
+  if (typeof prefix === "string") return utf8(prefix);
+  return typeof prefixBase64 === "string" ? fromBase64(prefixBase64) : undefined;
 }
 
 function shown(result: TransactionResult): Record<string, unknown> {

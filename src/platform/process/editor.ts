@@ -8,8 +8,11 @@ import { envBeforeLauncher } from "./launcher.ts";
 export function editorRunner(): RunEditor {
   const env = envBeforeLauncher();
   const isWindows = Deno.build.os === "windows";
-  const editor = env["VISUAL"] || env["EDITOR"] || (isWindows ? "notepad" : "vi");
+  const named = env["VISUAL"] || env["EDITOR"];
+  const editor = named || (isWindows ? "notepad" : "vi");
   return async (path) => {
+    // vi would print the value into the log of a job.
+    if (!named && !Deno.stdout.isTerminal()) return err("there is no terminal for the editor");
     // The variable may have arguments, so a shell reads it. The editor stays in this session,
     // because it needs the terminal. The trap keeps Ctrl-C in the editor from ending the shell.
     const [shell, ...args] = isWindows

@@ -56,6 +56,7 @@ import { updateAccess } from "./audit.ts";
 import { checkInvitationUsable, hasTokenExpired } from "./login_records.ts";
 import { credentialsOf, existingNames } from "./names.ts";
 import { LAST_RULES } from "./revocation.ts";
+import { checkRoleShared } from "./token_rules.ts";
 import { checkPolicyEnforced } from "./upgrade_rule.ts";
 
 export type PoliciesOptions = AdminDependencies & {
@@ -129,6 +130,8 @@ export class Policies {
         return err(refusal("policyInvalid", POLICY_NEEDS_AUTHENTICATION));
       }
       if (rule.value === UPGRADE_RULE) return err(ONLY_BY_UPGRADE);
+      const lent = rule.value.kind === "role" ? checkRoleShared(rule.value.role) : null;
+      if (lent !== null) return err(refusal("policyInvalid", lent));
       const open = await checkPolicyEnforced(this.#options, deadlineAt);
       if (open !== null) return err(open);
       if (utf8(ruleText(rule.value)).length > limits.policyRuleBytesMax) return err(TOO_LONG);

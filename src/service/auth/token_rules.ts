@@ -64,8 +64,10 @@ export function roleOfToken(name: string, id: string): string {
   return `${name.slice(0, ROLE_LENGTH_MAX - id.length - 1)}.${id}`;
 }
 
-export function isRoleOfToken(role: string): boolean {
-  return /\.[0-9a-f]{12}$/.test(role);
+/** Says why others cannot have a role, or null. They would lose it unawares. */
+export function checkRoleShared(role: string): string | null {
+  const isOfToken = /\.[0-9a-f]{12}$/.test(role);
+  return isOfToken ? `The role ${role} belongs to one token, and ends with it.` : null;
 }
 
 /** The rules for a new token with prefixes. */

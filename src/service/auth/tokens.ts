@@ -51,8 +51,8 @@ import { revoke } from "./revocation.ts";
 import { checkPolicyEnforced } from "./upgrade_rule.ts";
 import {
   checkLimitsHold,
+  checkRoleShared,
   EMPTY_POLICY_RULES_WRITE,
-  isRoleOfToken,
   planAddTokenRules,
   roleOfToken,
   rulesOfName,
@@ -277,8 +277,8 @@ const NAMES = "1 to 64 letters, digits and . _ @ -, the first a letter or a digi
 export function checkNameAndRoles(name: string, roles: readonly string[]): string | null {
   if (!isTokenOrRoleName(name)) return `The name of a token is ${NAMES}.`;
   if (!roles.every(isTokenOrRoleName)) return `The name of a role is ${NAMES}.`;
-  const own = roles.find(isRoleOfToken);
-  if (own !== undefined) return `The role ${own} belongs to one token, and ends with it.`;
+  const lent = roles.map(checkRoleShared).find(Boolean);
+  if (lent) return lent;
   if (new Set(roles).size < roles.length) return "A role is given twice.";
   return roles.length > limits.rolesPerTokenMax
     ? `A token has at most ${limits.rolesPerTokenMax} roles.`

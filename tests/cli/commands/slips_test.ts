@@ -8,7 +8,7 @@ import { textOf } from "../../client/real_client.ts";
 import type { Transcript } from "../fake_context.ts";
 import { on, withCluster } from "../machines.ts";
 
-type Keva = (line: string, stdin?: string) => Promise<Transcript>;
+type Keva = (line: string, stdin?: string, env?: Record<string, string>) => Promise<Transcript>;
 
 const ITEMS = "shop-billing/key=secret shop/url=live";
 
@@ -21,13 +21,14 @@ function test(name: string, body: (keva: Keva, client: KevaClient) => Promise<vo
       await client.put("shop-billing/key", "secret");
       await client.put("shop/url", "live");
       const runEditor = (path: string) => Deno.writeTextFile(path, "").then(() => ok(undefined));
-      const keva: Keva = (line, stdin = "") =>
+      const keva: Keva = (line, stdin = "", env = {}) =>
         on(
           cluster,
           line.split(" ").map((word) => word.replace('""', "").replace("@", `${folder}/`)),
           {
             disk: nativeDisk(),
             stdin,
+            env,
             overrides: { stateDirectory: folder, runEditor },
           },
         );
@@ -60,6 +61,7 @@ test("a slip is refused before anything has changed", async (keva, client) => {
     ['import --format env --prefix ""', /add --all/, "A=1"],
     ['import --format env --prefix "" --prune', /add --all/, "A=1"],
     ["import --format env --prefix shop- --prune", /add --raw-prefix/, "A=1"],
+    ["delete shop/", /add --prefix/],
     ["delete --prefix shop", /write shop\/ for that folder/],
     ["delete --prefix shop --dry-run", /add --raw-prefix/],
     ["delete --prefix c2hvcA== --key-base64", /add --raw-prefix/],
@@ -68,7 +70,7 @@ test("a slip is refused before anything has changed", async (keva, client) => {
     ['revert "" --to 1h --yes', /add --all/],
     ['revert shop/ --to 1h --job "" --yes', /--job is empty/],
     ["txn", /add --raw-prefix/, deletion({ prefix: "shop" })],
-    ["txn", /add --all/, deletion({ prefixBase64: "" })],
+    ["txn", /"all": true/, deletion({ prefixBase64: "" })],
     ["txn", /start or end/, deletion({ start: "", end: "z" })],
     ["txn", /start or end/, deletion({ start: "shop" })],
     ["quota set shop 1KiB", /add --raw-prefix/],
@@ -98,6 +100,11 @@ test("an export without items replaces no file that has some", async (keva) => {
 
 test("an undo in a shell has the flags of the shell", async (keva) => {
   const { stderr } = await keva("shell --endpoints localhost:380", "delete --prefix shop/\n");
+  assert.match(stderr, /keva revert shop\/ .*--endpoints localhost:380/);
+});
+
+test("an undo names the cluster that a variable has named", async (keva) => {
+  const { stderr } = await keva("delete --prefix shop/", "", { KEVA_ENDPOINTS: "localhost:380" });
   assert.match(stderr, /keva revert shop\/ .*--endpoints localhost:380/);
 });
 

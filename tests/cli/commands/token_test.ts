@@ -29,6 +29,14 @@ laptopTest(
   },
 );
 
+laptopTest("a rule that denies an unknown name is pointed out", async ({ cluster, laptop }) => {
+  await laptop.logIn(cluster, "ann");
+  const said = async (name: string) =>
+    (await laptop.keva(["policy", "add", `p, ${name}, secret/, read, deny`])).stderr;
+  assert.match(await said("nan"), /no credential of the name nan yet/);
+  assert.equal(await said("ann"), "");
+});
+
 laptopTest("keva token warns of a role without rules", async ({ cluster, laptop }) => {
   await laptop.logIn(cluster, "ann");
   await laptop.ok(["policy", "add", "p, role:web2, app/, read"]);

@@ -79,8 +79,10 @@ Deno.test("a new certificate is told the rules that its name has", async () => {
 });
 
 Deno.test("no token gets the role of another one, which would end with that", async () => {
-  const { token, tryToken } = await secureService();
+  const { token, tryToken, policies } = await secureService();
   const { roles } = await token("web", { prefixes: ["app/"] });
+  const rule = `g, heir, role:${roles[0]}`;
+  assert.match(errorOf(await policies.add(OPERATOR, rule)).detail, /one token/);
   assert.match(errorOf(await tryToken("web-2", { roles: [...roles] })).detail, /one token/);
 });
 
