@@ -21,7 +21,10 @@ export async function requireOneOrigin(
     return { url, origin, endpoints };
   });
   try {
-    const first = await Promise.any(answers).catch(() => undefined);
+    const first = await new Promise<Awaited<typeof answers[0]> | undefined>((resolve) => {
+      const all = answers.map((answer) => answer.then(resolve));
+      void Promise.allSettled(all).then(() => resolve(undefined));
+    });
     if (first === undefined) return;
     // Usually the first answer lists all others as members, so a node that is down delays nothing.
     const isListed = (url: string) => first.endpoints.includes(new URL(url).host);
