@@ -20,14 +20,11 @@ export function withKeys<T extends object>(given: T | string, options?: T): T {
   return isKey ? { ...options, key: given } as T : withPrefix(given, options);
 }
 
-/** For what destroys: an empty or missing limit means all keys only with `all`. */
-export function checkLimits(
-  limits: readonly (Bytes | undefined)[],
-  all: boolean | undefined,
-): void {
-  if (all === true || limits.every((limit) => limit?.length)) return;
+/** For what destroys or limits: an empty or missing prefix means all keys only with `all`. */
+export function checkPrefixGiven(prefix: Bytes | undefined, all: boolean | undefined): void {
+  if (all === true || prefix?.length) return;
   throw invalidArgument(
-    "the prefix or the range is empty or missing, so nothing was changed",
+    "the prefix is empty or missing, so nothing was changed",
     'For all keys, write { prefix: "", all: true }.',
   );
 }

@@ -112,7 +112,7 @@ import type {
 } from "./types.ts";
 import { parseTransactionAnswer, transactionToJson, TXN_ROUTE } from "./txn.ts";
 import { watch, watchMembers } from "./watch.ts";
-import { checkFunction, checkLimits, encodedName, withKeys, withPrefix } from "./arguments.ts";
+import { checkFunction, checkPrefixGiven, encodedName, withKeys, withPrefix } from "./arguments.ts";
 import * as known from "./options.ts";
 import { checked, undefinedOption } from "./options.ts";
 import { LiveValue } from "./live.ts";
@@ -369,7 +369,7 @@ export class KevaClient {
    */
   async revert(options: RevertOptions): Promise<RevertAnswer> {
     options = checked(withKeys(options, arguments[1]), known.REVERT);
-    checkLimits([options.key ?? options.prefix], options.all);
+    checkPrefixGiven(options.key ?? options.prefix, options.all);
     if ((options.since ?? null) === null) throw undefinedOption("since");
     const resolve = async (at: Moment | undefined) =>
       typeof at === "number" ? at : await this.revision({ ...options, at });
@@ -825,7 +825,7 @@ export class KevaClient {
     options: CallOptions & { readonly all?: boolean | undefined } = {},
   ): Promise<void> {
     options = checked(options, known.QUOTA);
-    checkLimits([prefix], options.all);
+    checkPrefixGiven(prefix, options.all);
     const target = quotaTarget(prefix);
     const about = { target, isRepeatable: true, asOf: new AsOfRevisionHeader() };
     await this.#send({ method: "PUT", ...about, ...jsonRequest({ quotaBytes }) }, options);
@@ -837,7 +837,7 @@ export class KevaClient {
   ): Promise<void> {
     options = checked(options, known.QUOTA);
     const target = quotaTarget(prefix);
-    checkLimits([prefix], options.all);
+    checkPrefixGiven(prefix, options.all);
     await this.#send({ method: "DELETE", target, asOf: new AsOfRevisionHeader() }, options);
   }
 
