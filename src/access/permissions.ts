@@ -40,9 +40,18 @@ export class Permissions {
   /** Caches permissions by the caller object, which most requests reuse. */
   readonly #ofCaller = new WeakMap<CallerNameAndRoles, CallerPermissions>();
   readonly #upgradedAt: number;
+  readonly #revoked: ReadonlySet<string>;
 
-  /** `upgradedAt` is the revision of {@link UPGRADE_RULE}, if that is among the rules. */
-  constructor(evaluator: RuleEvaluator, rules: readonly Rule[], { upgradedAt = 0 } = {}) {
+  /**
+   * `upgradedAt` is the revision of {@link UPGRADE_RULE}, if that is among the rules. It does not
+   * apply to the `revoked` names, even if they have rules again.
+   */
+  constructor(
+    evaluator: RuleEvaluator,
+    rules: readonly Rule[],
+    { upgradedAt = 0, revoked = new Set<string>() } = {},
+  ) {
+    this.#revoked = revoked;
     this.#evaluator = evaluator;
     this.#upgradedAt = upgradedAt;
     this.#rows = casbinRowsOf(rules);
@@ -105,7 +114,7 @@ export class Permissions {
     // A name that is not in canonical spelling is ignored, as it could be mistaken for a role.
     const own = name !== null && isCallerName(name) ? [name, ...this.#rolesOf.get(name) ?? []] : [];
     const all = new Set([...own, ...roles.filter(isTokenOrRoleName).map(roleSubject)]);
-    if (since < this.#upgradedAt) all.add(UPGRADE_RULE.subject);
+    if (since < this.#upgradedAt && !this.#revoked.has(name ?? "")) all.add(UPGRADE_RULE.subject);
     return [...all].filter((subject) => this.#rowsOf.has(subject)).sort();
   }
 }

@@ -187,7 +187,8 @@ export class PolicyInForce {
   /** The permissions that other rules would give. There must be a policy. */
   permissionsWith(rules: readonly Rule[]): Permissions {
     assert(this.#evaluator !== null, "a policy is in force");
-    return new Permissions(this.#evaluator, rules, { upgradedAt: this.#upgradedAt });
+    const revoked = new Set(this.#endedAt.keys());
+    return new Permissions(this.#evaluator, rules, { upgradedAt: this.#upgradedAt, revoked });
   }
 
   get version(): number {

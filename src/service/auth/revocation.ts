@@ -139,7 +139,7 @@ function chooseEnding(options: Options, request: Request): Result<Ending, Servic
   const inFiles = (policy?.fileRules ?? []).map(({ rule }) => rule)
     .filter((rule) => endsName && isRuleAbout(rule, name));
   const isLeftOver = rules.length > 0 || (record !== undefined && record.since !== ENDED) ||
-    (acceptsCertificates && inFiles.length > 0 && record === undefined);
+    (acceptsCertificates && record === undefined && (inFiles.length > 0 || policy?.hasUpgradeRule));
   if (countOf(held) === 0 && !isLeftOver) return err(missing);
   // A delayed request must not end what was made after it was sent.
   if (countOf(ended) === 0 && (!endsName || rules.some(({ revision }) => revision > asOf))) {

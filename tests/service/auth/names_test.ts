@@ -67,9 +67,20 @@ for (const options of [{ level: 4 }, { file: { text: "p, outside, *, read" } }])
     const question = { name: "outside", roles: [], action: "read", key: utf8("k") } as const;
     assert.ok(!valueOf(await policies.test(OPERATOR, question)).allowed);
     await allow("p, outside, *, watch");
-    assert.ok(may(outside, "watch"));
+    assert.deepEqual([may(outside, "watch"), may(outside, "write")], [true, false]);
   });
 }
+
+Deno.test("a name from another CA that only the upgrade's rule admits can be revoked", async () => {
+  const { access, may, tokens, upgrade } = await secureService({
+    level: 4,
+    acceptsCertificates: true,
+  });
+  await upgrade();
+  const outside = valueOf(access.identify({ authorization: null, certified: "outside" }));
+  valueOf(await tokens.revoke(OPERATOR, "outside"));
+  assert.ok(!may(outside, "read"));
+});
 
 Deno.test("a new certificate is told the rules that its name has", async () => {
   const { token, allow, tryIssue } = await secureService();
