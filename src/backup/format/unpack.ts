@@ -52,16 +52,19 @@ const BACKUP_START = "KEVA";
 /** Unpacks the source if needed. Reading an unsupported format throws {@link StoreError}. */
 export function unpackBackup({ path, chunks }: BackupSource, unpacking: Unpacking): BackupSource {
   const name = printableText(path);
-  const plain = byStart(
-    chunks,
-    (start, all) => latin1Text(start).startsWith(AGE_START) ? decrypted(all, name, unpacking) : all,
-  );
+  const plain = (packed: Chunks) =>
+    byStart(
+      packed,
+      (start, all) =>
+        latin1Text(start).startsWith(AGE_START) ? decrypted(all, name, unpacking) : all,
+    );
   const choose = (start: Uint8Array, all: Chunks): Chunks => {
-    if (GZIP.test(start.toHex())) return decompressed(unpacking.gunzip(all), name);
-    rejectOtherFormats(start, { name, isInGzip: false });
-    return all;
+    if (!GZIP.test(start.toHex())) return onlyKnown(start, all, { name, isInGzip: false });
+    // "keva backup - | gzip" compresses what is encrypted already.
+    const content = plain(decompressed(unpacking.gunzip(all), name));
+    return byStart(content, (first, rest) => onlyKnown(first, rest, { name, isInGzip: true }));
   };
-  return { path, chunks: byStart(plain, choose) };
+  return { path, chunks: byStart(plain(chunks), choose) };
 }
 
 async function* decrypted(
@@ -93,10 +96,7 @@ async function* decompressed(
   name: string,
 ): AsyncGenerator<Uint8Array, void, void> {
   try {
-    yield* byStart(content, (start, all) => {
-      rejectOtherFormats(start, { name, isInGzip: true });
-      return all;
-    });
+    yield* content;
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
     throw new DamagedFileError(
@@ -105,13 +105,15 @@ async function* decompressed(
   }
 }
 
-function rejectOtherFormats(
+/** Returns `all`, or throws if `start` shows a format that is not unpacked. */
+function onlyKnown(
   start: Uint8Array,
+  all: Chunks,
   { name, isInGzip }: { readonly name: string; readonly isInGzip: boolean },
-): void {
-  if (latin1Text(start).startsWith(BACKUP_START)) return;
+): Chunks {
+  if (latin1Text(start).startsWith(BACKUP_START)) return all;
   const format = FORMATS.find((format) => format.start.test(start.toHex()));
-  if (format === undefined) return;
+  if (format === undefined) return all;
   const is = isInGzip ? `${format.is} inside of gzip` : format.is;
   const command = isInGzip ? `gzip -dc FILE | ${format.command} -` : `${format.command} FILE`;
   throw new StoreError(

@@ -4,7 +4,6 @@ import {
   type BackupStore,
   type CheckedBackup,
   type ClusterFiles,
-  ENCRYPTED_SUFFIX,
   type LaterOptions,
   listClusters,
   listFiles,
@@ -91,9 +90,17 @@ export async function revocationsAfter(
   return await withCounter(context, request.signal, async ({ hash, pause }) => {
     const unpack: Reading["unpack"] = (source) => unpackBackup(source, unpacking);
     const reading = { store: neighbours.store, unpack, hash, pause };
-    const own = await ownNewest(content, neighbours, reading);
+    // Without an origin, only the name of a file tells whether it is of the same cluster.
+    const unnamed = originOf(content) === undefined ? [] : neighbours.unnamed;
+    const found = await clustersOfUnnamed(unnamed, reading);
+    const { clusters, id } = neighbours;
+    const own = await ownNewest(content, [
+      ...clusters.filter((one) => (id ?? originOf(content))?.startsWith(one.id)),
+      ...found.filter((one) => one.id === hex(content.head.cluster)),
+    ], reading);
     const { restoresMax } = request;
-    const heirs = await successors(content, { ...neighbours, restoresMax }, reading);
+    const all = [...clusters, ...found];
+    const heirs = await successors(content, { clusters: all, id, restoresMax }, reading);
     const states = [{ records: own.records, forkedAt: Infinity }, ...heirs];
     const before = new RecordSet(content.records);
     const restored = { records: new RecordSet(before), level: content.head.level, hash };
@@ -140,30 +147,40 @@ function followLinks({ ports: { disk } }: Context, location: BackupLocation): Ba
 type Successor = LaterState & { readonly files: ClusterFiles };
 type Reading = Pick<LaterOptions, "store" | "unpack" | "hash" | "pause">;
 
-async function ownNewest(
-  content: Content,
-  { clusters, unnamed, id }: Neighbours,
-  reading: Reading,
-): Promise<RecordsAt> {
-  const { store, unpack, hash } = reading;
-  const origin = originOf(content);
-  const own = clusters.filter((one) => (id ?? origin)?.startsWith(one.id));
-  const full: LaterOptions["full"][number][] = own.flatMap(({ full }) => full);
-  // Without an origin, only the name of a file tells whether it is of the same cluster.
-  for (const file of origin === undefined ? [] : unnamed) {
+/** Groups files with names of their own by the cluster id in their heads. */
+async function clustersOfUnnamed(
+  files: readonly string[],
+  { store, unpack, hash }: Reading,
+): Promise<ClusterFiles[]> {
+  const all: ClusterFiles["full"][number][] = [];
+  for (const file of files) {
     const end = await readBackupTrailer(store.read(file), hash);
     if (!end.ok || end.value.mayBePipe) continue;
     const source = unpack({ path: pathInStore(store, file), chunks: store.read(file) });
-    const head = await readBackup(source, ({ head }) => Promise.resolve(ok(head)), hash);
-    // Without its key, nothing tells that a file is not a later backup of this cluster.
-    if (!head.ok && file.endsWith(ENCRYPTED_SUFFIX) && !head.error.isDamaged) known(head);
-    if (!head.ok || !bytesEqual(head.value.cluster, content.head.cluster)) continue;
-    full.push({ file, revision: head.value.ref.position.index });
+    const read = await readBackup(source, ({ head }) => Promise.resolve(ok(head)), hash);
+    // Nothing tells that a sound file which cannot be read is not a later backup of this cluster.
+    if (!read.ok && read.error.isDamaged) continue;
+    const { cluster, ref } = known(read);
+    const revision = ref.position.index;
+    all.push({ file, cluster: file, id: hex(cluster), revision, atMs: 0, hasChecksum: false });
   }
+  all.sort((a, b) => a.revision - b.revision);
+  return Array.from(
+    Map.groupBy(all, ({ id }) => id),
+    ([id, full]) => ({ cluster: full.at(-1)?.file ?? "", id, full, changes: [] }),
+  );
+}
+
+async function ownNewest(
+  content: Content,
+  own: readonly ClusterFiles[],
+  reading: Reading,
+): Promise<RecordsAt> {
+  const origin = originOf(content);
   const start = { records: new RecordSet(content.records), revision: revisionOf(content) };
   const newest = await newestRecords(start, {
     ...reading,
-    full: full.sort((a, b) => a.revision - b.revision),
+    full: own.flatMap(({ full }) => full).sort((a, b) => a.revision - b.revision),
     changes: own.flatMap(({ changes }) => changes),
     isWanted: (backup) => origin === undefined || originOf(backup) === origin,
   });
@@ -173,7 +190,7 @@ async function ownNewest(
 /** The newest states of the clusters that were restored from this one, oldest first. */
 async function successors(
   content: Content,
-  { clusters, id, restoresMax }: Neighbours & Pick<Request, "restoresMax">,
+  { clusters, id, restoresMax }: Pick<Neighbours, "clusters" | "id"> & Pick<Request, "restoresMax">,
   reading: Reading,
 ): Promise<Successor[]> {
   const restoresOf = ({ full }: ClusterFiles) => restoresBefore(full[0]?.revision ?? 0);

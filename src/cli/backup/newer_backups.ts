@@ -1,17 +1,20 @@
 /** Tells whether the backups of a cluster have writes that the data directory of a node lacks. */
 
-import { listClusters, newestRevision } from "../../backup/mod.ts";
+import { type ClusterFiles, listClusters, newestRevision } from "../../backup/mod.ts";
 import { catchCommandError, printableText } from "../../base/mod.ts";
 import { SYSTEM_CONFIG_FILE } from "../../host/mod.ts";
 import type { KvState } from "../../kv/mod.ts";
 import { storedRegistryOfAnyCluster } from "../../members/mod.ts";
 import { backupIdOf } from "../../node/mod.ts";
+import { restoresBefore } from "../../setup/mod.ts";
 import { nodeInDirectory } from "../connect/local_nodes.ts";
 import type { Context } from "../context.ts";
-import { warn } from "../io/messages.ts";
 import { openBackupStore } from "./stored_backup.ts";
 
-/** A phrase that says how far the backups go, or undefined if none is newer than `state`. */
+/**
+ * A phrase that says how far the backups go, or undefined if none is newer than `state`. Those of a
+ * cluster that was restored since count too.
+ */
 export async function newerBackups(
   context: Context,
   directory: string,
@@ -25,9 +28,11 @@ export async function newerBackups(
   if (backup?.to === undefined || origin === undefined) return undefined;
   const store = await openBackupStore(context, backup.to, backup);
   const clusters = await listClusters(store);
-  if (!clusters.ok) return void warn(context, `the backups may be newer, but ${clusters.error}`);
-  const own = clusters.value.find(({ id }) => backupIdOf(state, origin).startsWith(id));
-  const newest = own === undefined ? 0 : newestRevision(own);
+  if (!clusters.ok) return `the backups may have later writes, but ${clusters.error}`;
+  const counts = (files: ClusterFiles) =>
+    backupIdOf(state, origin).startsWith(files.id) ||
+    restoresBefore(newestRevision(files)) > restoresBefore(state.applied);
+  const newest = Math.max(0, ...clusters.value.filter(counts).map(newestRevision));
   if (newest <= state.applied) return undefined;
   const place = printableText(store.location);
   return `the backups in ${place} go up to revision ${newest}, and this data only to ${state.applied}`;

@@ -58,7 +58,7 @@ export function keepRevocations(restored: Restored, later: LaterState): string[]
     ...isEnforcedLater ? requireLogins(records, later) : [],
   ];
   const ended = holders.difference(holdersIn(records));
-  notes.push(...narrowRules(records, later, { takesAllRules, ended }));
+  notes.push(...narrowRules(restored, later, { takesAllRules, ended }));
   if (takesAllRules && RULES.all(later.records).some(({ rule }) => isUpgradeRule(rule))) {
     notes.push(...keepFullAccess(restored));
   }
@@ -66,7 +66,8 @@ export function keepRevocations(restored: Restored, later: LaterState): string[]
   if (takeNewer(records, later.records.record("setting", AUTHORITY.name), "replace")) {
     notes.push("the CA is the later one");
   }
-  const mustBeClosed = hadRules || (isClosedLater && holdersIn(records).size > 0);
+  const mustBeClosed = hadRules ||
+    (isClosedLater && (holdersIn(records).size > 0 || hasRevokedName(later.records)));
   if (isOpenIfEmpty && !isEnforcedLater && mustBeClosed && RULES.names(records).length === 0) {
     addRule(restored, PLACEHOLDER);
     notes.push(
@@ -101,9 +102,16 @@ function keepFullAccess(restored: Restored): string[] {
 /** Whether the credentials of a cluster without rules would still have been allowed everything. */
 function allowsEverything(records: RecordSource): boolean {
   const rules = RULES.all(records).map(({ rule }) => rule);
-  if (rules.some(isUpgradeRule)) return rules.every((rule) => deniedSubject(rule) === undefined);
+  if (rules.some(isUpgradeRule)) {
+    return rules.every((rule) => deniedSubject(rule) === undefined) && !hasRevokedName(records);
+  }
   const level = storedFormatLevel({ get: (kind, name) => records.record(kind, name) });
   return level < IDENTITY_FORMAT_LEVEL && rules.length === 0 && !ENFORCEMENT.get(records);
+}
+
+/** Such a name may be from another CA, which no record shows. */
+function hasRevokedName(records: RecordSource): boolean {
+  return NAMES.all(records).some(({ since }) => since === ENDED);
 }
 
 /** It stands for the empty policy of before an upgrade, and lower format levels cannot hold it. */
@@ -171,17 +179,15 @@ function requireLogins(records: RecordSet, { records: later }: LaterState): stri
 
 /** A rule that denies stays although it was removed, unless its name is among the `ended`. */
 function narrowRules(
-  records: RecordSet,
+  restored: Restored,
   later: LaterState,
   { takesAllRules, ended }: {
     readonly takesAllRules: boolean;
     readonly ended: ReadonlySet<string>;
   },
 ): string[] {
+  const { records } = restored;
   const laterRules = RULES.all(later.records);
-  const denied = new Set(laterRules.flatMap(({ rule }) => deniedSubject(rule) ?? []));
-  const restricts = (rule: Rule) =>
-    rule.kind === "role" ? denied.has(roleSubject(rule.role)) : rule.effect === "deny";
   const notes: string[] = [];
   for (const { name, rule } of RULES.all(records)) {
     const record = records.record("policy", name) as StateRecord;
@@ -191,9 +197,19 @@ function narrowRules(
     notes.push(`the rule "${ruleText(rule)}" stays removed`);
   }
   for (const { name, rule } of laterRules) {
-    const isTaken = (takesAllRules ? !isUpgradeRule(rule) : restricts(rule)) &&
+    const isTaken = (takesAllRules ? !isUpgradeRule(rule) : deniedSubject(rule) !== undefined) &&
       takeNewer(records, later.records.record("policy", name), "add");
     if (isTaken) notes.push(`the later rule "${ruleText(rule)}" applies`);
+  }
+  // A role that was given later may grant access too, so the name gets only what the role denies.
+  for (const { name, rule: given } of laterRules) {
+    if (given.kind !== "role" || records.record("policy", name) !== undefined) continue;
+    for (const { rule } of laterRules) {
+      if (deniedSubject(rule) !== roleSubject(given.role)) continue;
+      const text = ruleText({ ...rule, subject: given.name } as Rule);
+      addRule(restored, text);
+      notes.push(`the rule "${text}" keeps what the later role ${given.role} denies`);
+    }
   }
   return notes;
 }

@@ -46,6 +46,7 @@ import { onlyLocalDirectory } from "../connect/local_nodes.ts";
 import { askClusterName } from "../io/cluster_name.ts";
 import { itemCountText, sizeText } from "../io/counter.ts";
 import { runInterruptibly } from "../io/interruption.ts";
+import { warn } from "../io/messages.ts";
 import { hasUnit, isServiceDirectory, START_SERVICE } from "../io/service_text.ts";
 
 const EPILOGUE = `
@@ -121,10 +122,11 @@ export function recoverCommand(context: Context) {
           : await newerBackups(context, recovery.found[0].path, loaded.state);
         if (newer !== undefined && !isFile) {
           throw new CommandError(
-            `${newer}; restore from the backups, or give --revive-revoked to lose the later ` +
+            `${newer}; restore from the backups, or give --revive-revoked to lose any later ` +
               "writes and revocations",
           );
         }
+        if (newer !== undefined) warn(context, `${newer}; prefer them for a new cluster`);
         const file = isFile ? await destinationOf(context, loaded, { target, chosen }) : undefined;
         report(context, recovery, loaded);
         const name = clusterName ?? await askClusterName(context, "nothing was recovered");
@@ -139,9 +141,6 @@ export function recoverCommand(context: Context) {
             return await toDirectory(context, loaded, single);
           }
           await toFile(context, loaded, { ...file, signal });
-          if (newer !== undefined) {
-            return context.stdout.write(`Make no cluster from this file, because ${newer}.\n`);
-          }
           const path = pathInStore(file.store, file.name);
           const key = file.encryption?.recipients.length ? " --age-identity KEY_FILE" : "";
           const step = singleNodeConfig(context, old, node) === undefined

@@ -102,10 +102,14 @@ Deno.test("recover makes no cluster from data that is older than its backups", (
     await on(cluster, ["backup", "/backups"], { disk });
     assert.equal((await recover("/first")).exit, 0);
     const older = parseBackupName(disk.list("/backups")[0]!)!;
-    writeFile(disk, `/backups/${backupName({ ...older, revision: 2e12 })}`, "");
-    assert.match((await recover("/second")).stderr, /backups in \/backups go up to revision 2000/);
+    for (const [id, revision] of [["0123abcd", 2e12], [older.id, 1.5e12]] as const) {
+      const path = `/backups/${backupName({ ...older, id, revision })}`;
+      writeFile(disk, path, "");
+      assert.match((await recover("/second")).stderr, new RegExp(`go up to revision ${revision}`));
+      if (id !== older.id) disk.remove(path);
+    }
     assert.ok(!disk.exists("/second"));
-    assert.match((await recover("/r.snap")).stdout, /Make no cluster from this file/);
+    assert.match((await recover("/r.snap")).stderr, /prefer them for a new cluster/);
     assert.equal((await recover("/second", "--revive-revoked")).exit, 0);
   }));
 

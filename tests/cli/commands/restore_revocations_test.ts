@@ -1,6 +1,7 @@
 /** A restore keeps every revocation that the location of its backup knows. */
 
 import assert from "node:assert/strict";
+import { gzipSync } from "node:zlib";
 import { parseRule, ruleText, UPGRADE_RULE } from "../../../src/access/mod.ts";
 import { type Age, checkBackup, RECIPIENTS } from "../../../src/backup/mod.ts";
 import { type Disk, Secret } from "../../../src/base/mod.ts";
@@ -188,12 +189,15 @@ Deno.test("a restore is refused if it lacks the key of a file with a name of its
   await cluster.start("n1");
   await change([TOKENS.delete("leaked")]);
   const newest = disk.list(BACKUPS).filter((name) => name.endsWith(".age")).sort().at(-1);
-  disk.rename(`${BACKUPS}/${newest}`, "own/tuesday.snap.age");
+  // As "keva backup - | gzip" writes it.
+  writeFile(disk, "own/tuesday.snap.gz", gzipSync(disk.read(`${BACKUPS}/${newest}`, 1e7)));
   const args = ["restore", "own/monday.snap", "-c", "keva.toml", "-i", "host1", "-w", "data"];
   assert.match((await keva(args, { disk })).stderr, /must stay revoked, but .* is encrypted/);
+  writeFile(disk, "key", "AGE-SECRET-KEY-1KEY\n");
+  assert.deepEqual((await restore(disk, "own/monday.snap", "--age-identity", "key")).tokens, []);
 });
 
-Deno.test("later rules that deny apply, with the roles that they are about", async () => {
+Deno.test("later rules that deny apply, also those of a later role, which grants nothing", async () => {
   const { disk, change } = await started();
   const [earlier, ban, banned] = [
     "p, bob, a/, read, deny",
@@ -204,7 +208,7 @@ Deno.test("later rules that deny apply, with the roles that they are about", asy
   await change([withoutRule(earlier), rule(ban), rule(banned), rule("g, eve, role:app")]);
   assert.deepEqual(
     (await restore(disk, BACKUPS, "--at", at)).rules,
-    [READ, earlier, ban, banned].sort(),
+    [READ, earlier, ban, "p, ann, *, read, deny"].sort(),
   );
 });
 
@@ -275,6 +279,13 @@ Deno.test("what a restored cluster has revoked stays revoked in a second restore
     disk,
   });
   assert.match(again.stderr, /must not be used again; give --after-revision 1\d{12}\n/);
+
+  disk.makeDirectory("own");
+  writeFile(disk, "own/before.snap", disk.read(file, 1e7));
+  const [newer] = disk.list(BACKUPS).filter((name) => /-0001\d{12}-.*snap$/.test(name));
+  writeFile(disk, "own/after.snap", disk.read(`${BACKUPS}/${newer}`, 1e7));
+  const named = ["restore", "own/before.snap", "-c", "keva.toml", "-i", "host1", "-w", "d"];
+  assert.match((await keva(named, { disk })).stderr, /after\.snap .* must not be used again/);
 });
 
 Deno.test("a name that has ended passes nothing on", async () => {
@@ -305,6 +316,9 @@ Deno.test("an empty policy of before an upgrade stays open only while the rule f
   const { checks, mutations } = raiseLevelCommand(cluster.node("n1").state.records("setting"), 5);
   await change([...mutations, rule(ruleText(UPGRADE_RULE)), rule(READ)], [...checks]);
   assert.deepEqual((await restore(disk, BACKUPS, "--at", at)).rules, []);
+  await change([NAMES.set({ name: "outside", since: ENDED })]);
+  assert.ok((await restore(disk, BACKUPS, "--at", at)).rules.includes("g, app, role:full-access"));
+  await change([NAMES.delete("outside")]);
   const denial = "p, app, secret/, read, deny";
   await change([rule(denial)]);
   const { rules } = await restore(disk, BACKUPS, "--at", at);
