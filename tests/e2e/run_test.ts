@@ -31,6 +31,23 @@ clusterTest("keva run passes on variables and the exit code", { nodes: 1 }, asyn
   assert.equal(textOf((await t.client.get("app/PATH"))!.value), "/somewhere");
 });
 
+clusterTest(
+  "a program gets the cluster that a flag has named",
+  { nodes: 1 },
+  async ({ cluster }) => {
+    await cluster.start();
+    await using t = setting(cluster);
+    await t.client.put("app/A", "1");
+    // The failure ends the watch.
+    const program = ["--", "sh", "-c", 'echo "at $KEVA_ENDPOINTS"; exit 1'];
+    for (const line of ["run app/", "lock one", "elect one me", "watch app/ --initial"]) {
+      const process = t.keva([...line.split(" "), ...program], { KEVA_ENDPOINTS: "elsewhere" });
+      await process.end();
+      assert.ok(process.lines.includes(`at ${cluster.nodes[0]?.endpoint}`), process.text);
+    }
+  },
+);
+
 clusterTest("keva run --restart restarts once for a batch", { nodes: 1 }, async ({ cluster }) => {
   await cluster.start();
   await using t = setting(cluster);

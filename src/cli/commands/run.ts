@@ -142,7 +142,7 @@ export function runCommand(context: Context) {
       });
       const registration = own && new Registration(context, { client, ...own, ttlMs });
       const check = readiness(context, options);
-      const supervisor = new Supervisor(context, { command, registration, graceMs });
+      const supervisor = new Supervisor(context, { ...options, command, registration, graceMs });
       const ending = await supervisor.run(async (signal) => {
         const first = await connection.whenAvailable(signal, async () => {
           const reading = await environment.read(signal);

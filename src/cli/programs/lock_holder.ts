@@ -27,6 +27,7 @@ import { onSignals, untilAnyAborted } from "../io/interruption.ts";
 import { printNotice, warn } from "../io/messages.ts";
 import { clientCommand, parseSeconds, parseSecondsOrZero, timeoutOption } from "../io/options.ts";
 import { cannotRunError } from "./cannot_run.ts";
+import { clusterVariables } from "./cluster_variables.ts";
 
 const EXIT_BUSY = 75;
 const EXIT_LOST = 76;
@@ -220,6 +221,7 @@ class Holder {
     const text = fromUtf8(lock.key);
     this.#setDeadline();
     const started = program.start({
+      ...clusterVariables(this.#options),
       KEVA_FENCING_TOKEN: String(lock.fencingToken),
       KEVA_LOCK_KEY: text.ok && !text.value.includes("\0") ? text.value : printedKey(lock.key),
       KEVA_LOCK_LEASE: lock.lease,
