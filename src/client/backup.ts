@@ -3,14 +3,14 @@
 import { abortableBody } from "../base/mod.ts";
 import { KevaError, notKevaError } from "./error.ts";
 import type { Transport } from "./transport.ts";
-import type { BackupStream } from "./types.ts";
+import type { BackupOptions, BackupStream } from "./types.ts";
 
 /** The download is aborted if the node sends nothing for this long. */
 const SILENCE_MS_MAX = 30_000;
 
 export async function openBackup(
   transport: Transport,
-  { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal: AbortSignal | undefined },
+  { timeoutMs, signal, clearText }: BackupOptions & { readonly timeoutMs: number },
 ): Promise<BackupStream> {
   const ending = new AbortController();
   const end = (): void => ending.abort();
@@ -20,6 +20,7 @@ export async function openBackup(
   const { response } = await transport.open({
     method: "GET",
     target,
+    ...clearText && { headers: { "keva-clear-text": "true" } },
     timeoutMs,
     signal: ending.signal,
   }).catch((error) => {

@@ -32,6 +32,7 @@ import {
 import type {
   AccessChangeOptions,
   AuthorityView,
+  BackupOptions,
   BackupStream,
   Bytes,
   CallOptions,
@@ -606,11 +607,10 @@ export class KevaClient {
    * Streams a snapshot of all data from one node, with every write acknowledged before the call.
    * The timeout applies until the response begins. Read `chunks` to the end, or abort the signal.
    */
-  async backup(options: CallOptions = {}): Promise<BackupStream> {
-    options = checked(options, known.CALL);
-    const { timeoutMs = this.#timeoutMs, signal } = options;
+  async backup(options: BackupOptions = {}): Promise<BackupStream> {
+    const { timeoutMs = this.#timeoutMs, ...rest } = checked(options, known.BACKUP);
     this.#checks?.begin();
-    return await openBackup(this.#transport, { timeoutMs, signal });
+    return await openBackup(this.#transport, { ...rest, timeoutMs });
   }
 
   /** The state of all members, as known to the node that answers. */

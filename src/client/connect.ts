@@ -4,6 +4,7 @@ import { warnOnConsole } from "./callbacks.ts";
 import { KevaClient, type KevaClientOptions } from "./client.ts";
 import { invalidArgument, KevaError } from "./error.ts";
 import { typeNameOf } from "./key_target.ts";
+import { requireOneOrigin } from "./one_origin.ts";
 import { checked, CLIENT, READY } from "./options.ts";
 import { isEmptyVariable, variable } from "./runtime.ts";
 import type {
@@ -68,7 +69,9 @@ export async function connect(
     throw invalidArgument("KEVA_PROFILE is set, but only the command line reads profiles", next);
   }
   const endpoints = [named ?? LOCAL_ENDPOINT].flat();
-  const client = new KevaClient({ ...options, ...credentialsInVariables(options), endpoints });
+  const settings = { ...options, ...credentialsInVariables(options) };
+  const client = new KevaClient({ ...settings, endpoints });
+  const listed = client.knownEndpoints;
   const { waitMs = WAIT_MS, onInterrupted = warnOfWait } = options;
   try {
     // It would be in vain to wait for a node that nobody has named.
@@ -84,10 +87,29 @@ export async function connect(
       });
     }
     await client.ready({ ...options, waitMs, onInterrupted });
+    if (listed.length > 1) await compareEndpoints(endpoints, settings);
     return client as ConnectedClient;
   } catch (error) {
     await client.close();
     throw error;
+  }
+}
+
+async function compareEndpoints(
+  endpoints: readonly string[],
+  settings: Partial<KevaClientOptions>,
+): Promise<void> {
+  const each = endpoints.flatMap((text) => String(text).split(",")).map((text) => text.trim());
+  const clients = new Map(
+    each.filter(Boolean).map((one) => [
+      one,
+      new KevaClient({ ...settings, endpoints: [one], discover: false }),
+    ]),
+  );
+  try {
+    await requireOneOrigin(clients);
+  } finally {
+    await Promise.all([...clients.values()].map((client) => client.close()));
   }
 }
 

@@ -1,42 +1,38 @@
 /**
  * Refuses a list of endpoints that leads to two clusters, such as one and its restored copy. They
- * accept the same tokens, so a command would use whichever answers first.
+ * accept the same tokens, so a client would use whichever answers first.
  */
 
-import { type Clock, usageError } from "../../base/mod.ts";
-import type { KevaClient } from "../../client/mod.ts";
+import { pause } from "./deadline.ts";
+import { KevaError } from "./error.ts";
+import type { CallOptions, EndpointList } from "./types.ts";
 
-/** A node that takes longer is not compared. The command itself reports it, if it needs it. */
-const WAIT_MS = 1_000;
+/** How long the first answer is waited for, and then the others. A node may be down or frozen. */
+const [FIRST_MS, OTHERS_MS] = [1_000, 250];
 
-export async function requireOneOrigin(
-  urls: readonly string[],
-  { clientOf, clock }: { readonly clientOf: (url: string) => KevaClient; readonly clock: Clock },
-): Promise<void> {
+type Client = { endpoints(options: CallOptions): Promise<EndpointList> };
+
+/** `clients` has one client for each endpoint. Those that fail or are late are not compared. */
+export async function requireOneOrigin(clients: ReadonlyMap<string, Client>): Promise<void> {
   const ending = new AbortController();
-  const timer = clock.after(WAIT_MS, () => ending.abort());
-  const answers = urls.map(async (url) => {
-    const { origin, endpoints } = await clientOf(url).endpoints({ signal: ending.signal });
-    if (!origin) throw new Error(`${url} does not tell its cluster`);
-    return { url, origin, endpoints };
+  const { signal } = ending;
+  const endAfter = (ms: number) => void pause(ms, signal).then(() => ending.abort());
+  endAfter(FIRST_MS + OTHERS_MS);
+  const answers = await Promise.allSettled([...clients].map(async ([endpoint, client]) => {
+    const { origin } = await client.endpoints({ signal });
+    endAfter(OTHERS_MS);
+    return { endpoint, origin };
+  }));
+  ending.abort();
+  const [first, ...others] = answers.flatMap((one) =>
+    one.status === "fulfilled" && one.value.origin ? one.value : []
+  );
+  const other = others.find(({ origin }) => origin !== first?.origin);
+  if (other === undefined) return;
+  throw new KevaError({
+    code: "badEndpoint",
+    effect: "none",
+    message: `${first?.endpoint} and ${other.endpoint} belong to different clusters`,
+    next: "Name only the nodes of one.",
   });
-  try {
-    const first = await new Promise<Awaited<typeof answers[0]> | undefined>((resolve) => {
-      const all = answers.map((answer) => answer.then(resolve));
-      void Promise.allSettled(all).then(() => resolve(undefined));
-    });
-    if (first === undefined) return;
-    // Usually the first answer lists all others as members, so a node that is down delays nothing.
-    const isListed = (url: string) => first.endpoints.includes(new URL(url).host);
-    for (const answer of answers.filter((_, at) => !isListed(urls[at] as string))) {
-      const other = await answer.catch(() => first);
-      if (other.origin === first.origin) continue;
-      throw usageError(
-        `${first.url} and ${other.url} belong to different clusters; name only the nodes of one`,
-      );
-    }
-  } finally {
-    timer.cancel();
-    ending.abort();
-  }
 }

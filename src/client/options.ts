@@ -102,6 +102,7 @@ export const LOCK = { ...ELECT, ...names("value") };
 export const TOKEN = { ...CALL, ...names("prefixes", "readOnly", "quotaBytes", "lifetimeMs") };
 export const INVITE = { ...CALL, ...names("roles", "ttlMs", "lifetimeMs") };
 export const POLICY = { ...CALL, ...names("keepAdmin") };
+export const BACKUP = { ...CALL, ...names("clearText") };
 export const QUOTA = { ...CALL, ...names("all") };
 export const FINISH_ROTATION = { ...CALL, ...names("force") };
 export const ISSUE = { ...CALL, ...names("ttlMs") };

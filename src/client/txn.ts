@@ -10,9 +10,10 @@ import type {
 } from "./types.ts";
 import { bytesOf, isBinary, wellFormed } from "./key_target.ts";
 import { undefinedOption } from "./options.ts";
+import { jsonText } from "./values.ts";
 
 export const TXN_ROUTE = "/v1/storage/txn";
-const RANGE_LIMITS = ["prefix", "start", "end"];
+const LIMITS = ["prefix", "start", "end", "ifRevision"];
 
 export function transactionToJson(transaction: Transaction): string {
   if ("checks" in transaction && transaction.checks === undefined) throw undefinedOption("checks");
@@ -43,8 +44,9 @@ export function parseTransactionAnswer(json: Record<string, unknown>): Transacti
 function encoded(operation: TransactionCheck | TransactionStep): Record<string, unknown> {
   const fields: Record<string, unknown> = {};
   for (const [name, value] of Object.entries(operation)) {
-    // JSON would drop it, and the range would reach further.
-    if (value === undefined && RANGE_LIMITS.includes(name)) throw undefinedOption(name);
+    // JSON would drop it, and the step would reach further.
+    if (value === undefined && LIMITS.includes(name)) throw undefinedOption(name);
+    if (typeof value === "object" && !isBinary(value)) jsonText(value, `the ${name} of a step`);
     if (typeof value === "string") wellFormed(value);
     if (isBinary(value)) fields[`${name}Base64`] = base64(bytesOf(value as Uint8Array));
     else if (name === "ttlMs" && value !== undefined) {

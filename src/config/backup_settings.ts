@@ -44,7 +44,13 @@ export function ageRecipientsSetting(): SettingType<string[]> {
       return problem === null ? ok(given.trim().toLowerCase()) : valueError(problem);
     },
   };
-  return listSetting(recipient, { allowed, max: RECIPIENTS_MAX });
+  const list = listSetting(recipient, { allowed, max: RECIPIENTS_MAX });
+  // Empty text is usually a variable that was not set, and would leave the backups in clear text.
+  const read: typeof list.read = (given) =>
+    typeof given === "string" && given.trim() === ""
+      ? expectedValueError(allowed, given)
+      : list.read(given);
+  return { ...list, read };
 }
 
 export function intervalSetting(defaultValue: string): SettingType<string> {

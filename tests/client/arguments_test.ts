@@ -76,6 +76,12 @@ Deno.test("an empty or missing prefix destroys nothing, unless all is set", asyn
     await assertRefused((keva) => keva.txn({ then: steps }), /is undefined/);
     await assertRefused((keva) => keva.txn({ else: steps }), /is undefined/);
   }
+  const put = { op: "put", key: "k", value: "v" };
+  await assertRefused(
+    (keva) => keva.txn({ then: [{ ...put, ifRevision: undefined }] }),
+    /undefined/,
+  );
+  await assertRefused((keva) => keva.txn({ then: [{ ...put, value: new Date() }] }), /a Date/);
   for (const name of ["", undefined]) {
     await assertRefused((keva) => keva.revert({ prefix: name, since: 1 }), /missing|undefined/);
     await assertRefused((keva) => keva.setQuota(name, 1), /empty or missing/);
@@ -126,4 +132,13 @@ Deno.test("connect takes no other cluster or token for a missing one", async () 
     for (const name of ["KEVA_ENDPOINTS", "KEVA_TOKEN", "KEVA_TOKEN_FILE"]) Deno.env.delete(name);
   }
   assert.deepEqual(calls, []);
+});
+
+Deno.test("connect refuses the endpoints of two clusters", async () => {
+  const fetch = (url: unknown) =>
+    Promise.resolve(
+      Response.json({ revision: 1, origin: new URL(String(url)).host, endpoints: [] }),
+    );
+  const options = { endpoints: ["a:1,b:1"], fetch, discover: false };
+  await assert.rejects(connect(options), /a:1 and b:1 belong to different clusters/);
 });

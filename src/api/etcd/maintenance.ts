@@ -4,18 +4,13 @@ import { err, ok } from "../../base/mod.ts";
 import { backupPadding } from "../../service/mod.ts";
 import type { ServerStreamHandler, UnaryHandler } from "../grpc/method.ts";
 import { BackupStream } from "../http/backup_stream.ts";
-import { errors, precondition } from "./errors.ts";
+import { errors } from "./errors.ts";
 import type * as m from "./messages.ts";
 import { toNonNegative } from "./operations.ts";
 import { buildResponseHeader, numericMemberId } from "./responses.ts";
 
 /** etcd reports this as the compacted revision before the first compaction. */
 const NOT_COMPACTED = -1;
-
-/** etcd's clients neither encrypt a snapshot, nor accept an encrypted one. */
-const NEEDS_ENCRYPTION = precondition(
-  'this cluster encrypts its backups, and a snapshot would be clear text; use "keva backup"',
-);
 
 /** Sends a backup of Keva, with the padding that makes etcdctl accept its length. */
 export const snapshot: ServerStreamHandler<m.Empty, typeof m.SNAPSHOT_RESPONSE> = async (
@@ -24,10 +19,6 @@ export const snapshot: ServerStreamHandler<m.Empty, typeof m.SNAPSHOT_RESPONSE> 
 ) => {
   const backup = await service.admin.backup(caller);
   if (!backup.ok) return backup;
-  if (backup.value.needsEncryption) {
-    backup.value.close();
-    return err(NEEDS_ENCRYPTION);
-  }
   const stream = new BackupStream(backup.value);
   const header = buildResponseHeader(service, backup.value.revision);
   const overview = service.members.overview(caller);

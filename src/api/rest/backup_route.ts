@@ -2,7 +2,7 @@
 
 import { BackupStream } from "../http/backup_stream.ts";
 import { NO_PROXY_BUFFERING, problemResponse } from "../http/response.ts";
-import { READ_ERRORS, type Route, success } from "../http/route.ts";
+import { READ_ERRORS, type Route, success, textParameter } from "../http/route.ts";
 
 export const backupRoute: Route = {
   method: "GET",
@@ -12,8 +12,16 @@ export const backupRoute: Route = {
   description: "Items, tokens, policy and remembered requests as of one moment, after all writes " +
     "acknowledged before, as a snapshot file that keva restore reads.",
   permission: "admin",
-  async handle({ method }, service, caller) {
-    const backup = await service.admin.backup(caller);
+  headers: {
+    "Keva-Clear-Text": textParameter(
+      "The file is not encrypted, so a cluster that encrypts its backups sends it only with true.",
+      "true",
+    ),
+  },
+  async handle(request, service, caller) {
+    const { method } = request;
+    const clearText = request.header("keva-clear-text") === "true";
+    const backup = await service.admin.backup(caller, { clearText });
     if (!backup.ok) return problemResponse(backup.error);
     const { cluster, clusterId, origin, backupId, revision } = backup.value;
     const headers = {
@@ -30,5 +38,5 @@ export const backupRoute: Route = {
     return { status: 200, headers, body: null, ...method !== "HEAD" && { stream } };
   },
   responses: success("The file.", { "application/octet-stream": null }),
-  errors: [...READ_ERRORS, "diskFull"],
+  errors: [...READ_ERRORS, "diskFull", "parameterInvalid"],
 };

@@ -172,7 +172,7 @@ async function print(
   { signal, encryption }: Omit<Target, "target">,
 ): Promise<void> {
   const { stdout, stderr } = context;
-  const backup = await keva.backup({ signal });
+  const backup = await keva.backup({ signal, clearText: true });
   const [recipients, chunks] = [encryption?.recipients ?? [], received(context, backup)];
   const isEncrypted = recipients.length > 0;
   for await (const chunk of isEncrypted ? context.age.encrypt(chunks, recipients) : chunks) {
@@ -193,7 +193,7 @@ type Target = {
 
 async function save(context: Context, keva: KevaClient, { target, ...how }: Target): Promise<void> {
   const { store, name: given } = await openBackupDestination(context, target, how);
-  const backup = await keva.backup({ signal: how.signal });
+  const backup = await keva.backup({ signal: how.signal, clearText: true });
   const atMs = context.ports.clock.wallTime();
   const { cluster, revision } = backup;
   const id = backup.backupId ?? backup.origin ?? backup.clusterId;

@@ -90,19 +90,19 @@ export function deleteCommand(context: Context) {
       if (options.all) throw usageError("--all needs --prefix and an empty key");
       const key = parseKey(text, options);
       const client = await connect(context, options);
-      if (isFolder(key)) await checkNoFolder(client, key);
       const answer = await client.delete(key, clientWriteOptions(options));
+      if (!answer.existed && isFolder(key)) await checkNoFolder(client, key);
       const words = answer.existed ? "deleted" : "there was nothing to delete";
       context.stdout.write(`${options.json ? JSON.stringify(answer) : words}\n`);
     });
 }
 
-/** Fails if there is no key `prefix`, but there are keys under it, which the user has probably meant. */
+/** Fails if there are keys under `prefix`, which the user has probably meant. */
 async function checkNoFolder(client: KevaClient, prefix: Uint8Array): Promise<void> {
   const first = await client.list({ prefix, limit: 1, onPartial: () => {} }).next().catch(() =>
     null
   );
-  if (first?.done !== false || first.value.key.length === prefix.length) return;
+  if (first?.done !== false) return;
   throw new CommandError(
     `there is no key ${
       printedKey(prefix)

@@ -239,5 +239,5 @@ function report(context: Context, profile: Profile): void {
     .concat("KEVA_CACERT", env["KEVA_PROFILE"] === name ? [] : "KEVA_PROFILE")
     .find((variable) => env[variable] !== undefined);
   if (source === undefined) return;
-  printNotice(context, `${source} wins over it here, unless you give --profile ${name}`);
+  printNotice(context, `${source} wins over it here; unset it to use the profile`);
 }

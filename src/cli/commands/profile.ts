@@ -94,9 +94,19 @@ function useCommand(context: Context) {
     .addArgument(withCompletionKind("profile", new Argument("<name>", "the profile")))
     .action(async (name) => {
       const profiles = new Profiles(context);
+      checkNotOverridden(context, profiles.get(name));
       await profiles.locked(() => profiles.use(profiles.get(name).name));
       context.stdout.write(`The current profile is ${name}.\n`);
     });
+}
+
+/** The user would believe to have switched, while commands still go to the other cluster. */
+function checkNotOverridden({ env }: Context, { name, endpoints }: Profile): void {
+  const { KEVA_PROFILE = name, KEVA_ENDPOINTS } = env;
+  const isElsewhere = KEVA_ENDPOINTS?.split(",").every((url) => !endpoints.includes(url));
+  if (!isElsewhere && KEVA_PROFILE === name) return;
+  const variable = isElsewhere ? "KEVA_ENDPOINTS" : "KEVA_PROFILE";
+  throw usageError(`${variable} wins over the current profile in this shell; unset it first`);
 }
 
 function removeCommand(context: Context) {

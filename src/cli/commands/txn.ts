@@ -78,7 +78,7 @@ function faultIn(json: unknown): string | null {
   if (Array.isArray(json)) return 'a list of steps must be in "then"';
   if (typeof json !== "object" || json === null) return "the input is not a JSON object";
   for (const name of ["checks", "then", "else"]) {
-    const list = (json as Record<string, unknown>)[name] ?? [];
+    const { [name]: list = [] } = json as Record<string, unknown>;
     if (!Array.isArray(list)) return `"${name}" must be a list`;
     const at = list.findIndex((one) => typeof one !== "object" || one === null);
     if (at >= 0) return `number ${at + 1} in "${name}" is not an object`;

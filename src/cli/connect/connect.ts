@@ -13,6 +13,7 @@ import {
   KevaClient,
   KevaError,
   parseEndpoints,
+  requireOneOrigin,
   urlOf,
 } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
@@ -29,7 +30,6 @@ import {
   tokenFromFlagsOrEnv,
 } from "./credentials.ts";
 import { FollowedProfile } from "./followed_profile.ts";
-import { requireOneOrigin } from "./one_origin.ts";
 import {
   isCertificateSubset,
   isExposedUrl,
@@ -194,7 +194,7 @@ export async function resolveConnectionSettings(
   // The shell has checked its own endpoints once for all commands.
   if (isGiven && endpoints.length > 1 && context.shellClientFor?.(endpoints) === undefined) {
     const clientOf = (url: string) => createClusterClient(context, { ...target, endpoints: [url] });
-    await requireOneOrigin(endpoints, { clientOf, clock: context.ports.clock });
+    await requireOneOrigin(new Map(endpoints.map((url) => [url, clientOf(url)])));
   }
   return target;
 }
@@ -206,12 +206,11 @@ async function chooseUnlessEmpty(
 ): Promise<ClusterConnectionSettings> {
   const isNamed = (options.profile ?? options.workingDirectory) !== undefined ||
     SHELL_DIRECTORY in context.env || SHELL_PROFILE in context.env;
-  if (isNamed) return await chooseSettings(context, options, first);
   // An empty variable is usually one whose source was not set. Nothing else may take its place.
   const emptyAmong = (names: readonly string[]) =>
     names.find((name) => context.emptyVariables?.includes(name));
   const isUnset = (names: readonly string[]) => !names.some((name) => name in context.env);
-  if (options.endpoints === undefined && isUnset(["KEVA_ENDPOINTS"])) {
+  if (!isNamed && options.endpoints === undefined && isUnset(["KEVA_ENDPOINTS"])) {
     const empty = emptyAmong(NAMING_VARIABLES) ??
       (isUnset(["KEVA_PROFILE", ...NODE_VARIABLES]) && emptyAmong(NODE_VARIABLES));
     if (empty) {
@@ -220,7 +219,7 @@ async function chooseUnlessEmpty(
   }
   const target = await chooseSettings(context, options, first);
   const empty = target.stored?.token && target.token && target.trust?.own === undefined &&
-    emptyAmong(CREDENTIAL_VARIABLES);
+    emptyAmong(isNamed ? ["KEVA_CERT"] : CREDENTIAL_VARIABLES);
   if (!empty) return target;
   const other = target.isOperator ? "the node's operator token" : "the token of the profile";
   throw usageError(`${empty} is empty; set it, or unset it to use ${other}`);

@@ -1,6 +1,6 @@
 /** The course of `keva revert`: the preview, the question, the writes and the report. */
 
-import { CommandError, limits, printedKey } from "../../base/mod.ts";
+import { CommandError, concat, limits, printedKey, utf8 } from "../../base/mod.ts";
 import {
   type Difference,
   type DiffOptions,
@@ -76,6 +76,7 @@ export async function revertFromHistory(
     if (preview.conflict !== undefined) break;
   }
   const shown = { ...how, preview, span, revision: since };
+  await checkNoFolder(shown, { since, until: span.until });
   if (!hasWork(shown)) return;
   if (preview.count > limits.revertKeysMax) return await writeHeld(shown);
   await ask(shown, { inParts: false });
@@ -108,7 +109,27 @@ export async function revertFromBackup(
   );
   const span = { ...source, since: isPlace ? since : undefined, until, conflicts };
   const shown = { ...how, preview, span, revision: since };
+  await checkNoFolder(shown);
   if (hasWork(shown)) await writeHeld(shown);
+}
+
+/**
+ * Fails for a key that does not exist and has nothing to revert, if its name is that of a folder:
+ * one that has changed in `span`, or else one that has keys.
+ */
+async function checkNoFolder(
+  { client, target: { key }, preview }: Shown,
+  span?: { readonly since: number; readonly until: number },
+): Promise<void> {
+  if (key === undefined || preview.all > 0 || await client.get(key) !== null) return;
+  const prefix = concat([key, utf8("/")]);
+  const keys = span ? client.diff({ ...span, prefix }) : client.list({ prefix, limit: 1 });
+  if ((await keys.next().catch(() => null))?.done !== false) return;
+  throw new CommandError(
+    `there is no key ${printedKey(key)}, so nothing was reverted; for the folder, write ${
+      printedKey(prefix)
+    }`,
+  );
 }
 
 function newPreview(

@@ -58,15 +58,21 @@ export class Administration {
     return refused === null ? ok(await clusterView()) : err(refused);
   }
 
-  /** Opens a backup with all writes acknowledged before the call. The caller must close it. */
-  async backup(caller: Caller): Answer<Backup> {
+  /**
+   * Opens a backup with all writes acknowledged before the call. The caller must close it. It is
+   * clear text, so a cluster that encrypts its backups gives it only on request.
+   */
+  async backup(caller: Caller, { clearText = false } = {}): Answer<Backup> {
     const { access, gate, replica, deadline } = this.#options;
     // The permission is checked again, because rules may have changed meanwhile.
     const refused = gate.admit(caller, { action: "backup" }) ??
       await linearizeInService(replica, deadline()) ?? access.check(caller, "admin");
     if (refused !== null) return err(refused);
     const backup = replica.backup();
-    return backup.ok ? backup : err(readFailure(backup.error));
+    if (!backup.ok) return err(readFailure(backup.error));
+    if (clearText || !backup.value.needsEncryption) return backup;
+    backup.value.close();
+    return err(NEEDS_ENCRYPTION);
   }
 
   /**
@@ -208,3 +214,9 @@ function withLag(status: ClusterStatus): ClusterView {
   }));
   return { cluster: status.cluster, answeredBy: status.answeredBy, members };
 }
+
+const NEEDS_ENCRYPTION = refusal(
+  "parameterInvalid",
+  'This cluster encrypts its backups, and this one would be clear text; use "keva backup" of ' +
+    "0.5.0 or later, or ask for clear text with the header Keva-Clear-Text: true.",
+);

@@ -258,6 +258,8 @@ Deno.test("a private or mistyped key is refused as a recipient, and a private on
         assert.ok(!(stdout + stderr).includes(key));
       }
     }
+    const unset = ["check-config", "-i", "host1", "--set", "backup.age_recipients="];
+    assert.match((await on(cluster, unset, { disk })).stderr, /public keys of age/);
   }));
 
 Deno.test("a post-quantum key works, and a restore is refused if the new backups would lack it", () =>

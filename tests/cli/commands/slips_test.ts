@@ -61,7 +61,8 @@ test("a slip is refused before anything has changed", async (keva, client) => {
     ['import --format env --prefix ""', /add --all/, "A=1"],
     ['import --format env --prefix "" --prune', /add --all/, "A=1"],
     ["import --format env --prefix shop- --prune", /add --raw-prefix/, "A=1"],
-    ["delete shop/", /add --prefix/],
+    ["revert shop --to 1h --yes", /for the folder, write shop\//],
+    ["txn", /must be a list/, '{"checks": null}'],
     ["delete --prefix shop", /write shop\/ for that folder/],
     ["delete --prefix shop --dry-run", /add --raw-prefix/],
     ["delete --prefix c2hvcA== --key-base64", /add --raw-prefix/],
@@ -89,6 +90,11 @@ test("a slip is refused before anything has changed", async (keva, client) => {
     assert.deepEqual([exit > 0, stdout], [true, ""], line);
   }
   assert.deepEqual([await client.revision(), await itemsOf(client)], [revision, ITEMS]);
+});
+
+test("a delete of a folder without --prefix fails", async (keva) => {
+  assert.match((await keva("delete shop/")).stderr, /add --prefix/);
+  assert.equal((await keva("delete none/")).exit, 0);
 });
 
 test("an export without items replaces no file that has some", async (keva) => {

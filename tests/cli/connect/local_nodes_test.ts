@@ -152,6 +152,13 @@ Deno.test("a token in a variable is neither used beside --cert, nor dropped for 
   assert.match(await asked({ files, env: ofOther }, "status", "--profile", "far"), / of-ann$/);
 });
 
+Deno.test("no profile becomes the current one while a variable names another cluster", async () => {
+  const use = (env: Texts) => said({ files: PROFILE, env }, "profile", "use", "far");
+  assert.match(await use({ KEVA_ENDPOINTS: "https://near:1" }), /KEVA_ENDPOINTS wins/);
+  assert.match(await use({ KEVA_PROFILE: "near" }), /KEVA_PROFILE wins/);
+  assert.match(await use({ KEVA_ENDPOINTS: "https://far:1" }), /^The current profile is far/);
+});
+
 Deno.test("an empty variable selects neither another cluster nor other credentials", async () => {
   for (const files of [PROFILE, node(SYSTEM, "sys")]) {
     const names = "ENDPOINTS PROFILE CONFIG_FILE WORKING_DIRECTORY TOKEN TOKEN_FILE CERT";
@@ -159,6 +166,13 @@ Deno.test("an empty variable selects neither another cluster nor other credentia
       assert.match(await asked({ files, env: { [name]: "" } }), new RegExp(`${name} is empty`));
     }
   }
+  const named = await asked(
+    { files: PROFILE, env: { KEVA_CERT: "" } },
+    "status",
+    "--profile",
+    "far",
+  );
+  assert.match(named, /KEVA_CERT is empty/);
   const env = { KEVA_PROFILE: "", KEVA_TOKEN: "", KEVA_ENDPOINTS: "e:1" };
   assert.equal(await asked({ env }), "http://e:1 -");
   assert.match(await asked({ files: PROFILE, env }, "status", "--profile", "far"), / of-ann$/);

@@ -26,13 +26,14 @@ async function deleted(nodes: Record<string, [origin: string, ...members: string
 }
 
 Deno.test("endpoints of two clusters are refused before anything is sent", async () => {
+  // After a restore, the old nodes still list the address of the new one.
   assert.match(
-    await deleted({ "a:1": ["1", "a:1"], "b:1": ["2", "b:1"] }),
+    await deleted({ "a:1": ["1", "a:1", "b:1"], "b:1": ["2", "b:1"] }),
     /http:\/\/a:1 and http:\/\/b:1 belong to different clusters/,
   );
 });
 
-Deno.test("another name of a member is accepted, and a member that hangs is not waited for", async () => {
+Deno.test("another name of a member is accepted, and a member that hangs does not stop the command", async () => {
   assert.equal(await deleted({ "a:1": ["1", "n:1"], "b:1": ["1", "n:1"] }), "a:1");
   assert.equal(await deleted({ "a:1": ["1", "a:1", "b:1"] }), "a:1");
 });

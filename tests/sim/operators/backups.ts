@@ -101,7 +101,10 @@ export class Backups {
     if (!cluster.isRunning(id)) return;
     const node = cluster.node(id);
     const acknowledged = this.#acknowledged;
-    const answer = await this.#asking.ask(id, (service) => service.admin.backup(nobody));
+    const answer = await this.#asking.ask(
+      id,
+      (service) => service.admin.backup(nobody, { clearText: true }),
+    );
     if (!answer?.ok) return;
     const { revision } = answer.value;
     assert.ok(revision >= acknowledged, `a backup at ${revision} lacks write ${acknowledged}`);

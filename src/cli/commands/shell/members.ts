@@ -3,6 +3,7 @@
 import { CommandError } from "../../../base/mod.ts";
 import type { Context } from "../../context.ts";
 import { LastingConnection } from "../../connect/lasting.ts";
+import { KevaError } from "../../../client/mod.ts";
 
 const TIMEOUT_SECONDS = 5;
 
@@ -21,7 +22,7 @@ export async function followMembers(outer: Context): Promise<Context["shellClien
     });
     return (endpoints) => endpoints.join() === own ? client : undefined;
   } catch (error) {
-    if (error instanceof CommandError) return undefined;
+    if (error instanceof CommandError || error instanceof KevaError) return undefined;
     throw error;
   }
 }
