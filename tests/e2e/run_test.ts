@@ -25,7 +25,7 @@ clusterTest("keva run passes on variables and the exit code", { nodes: 1 }, asyn
 
   const inJob = t.keva(["edit", "app/PATH"], { VISUAL: "", EDITOR: "" });
   assert.equal((await inJob.end()).code, 1);
-  assert.match(inJob.text, /^keva: there is no terminal for the editor; nothing was stored\n$/);
+  assert.match(inJob.text, /^keva: there is no terminal for the editor; nothing was stored$/);
   const editor = t.keva(["edit", "app/PATH"], { VISUAL: "", EDITOR: "sed -i 's/no/some/'" });
   assert.equal((await editor.end()).code, 0, editor.text);
   assert.equal(textOf((await t.client.get("app/PATH"))!.value), "/somewhere");
