@@ -32,18 +32,28 @@ clusterTest("keva run passes on variables and the exit code", { nodes: 1 }, asyn
 });
 
 clusterTest(
-  "a program gets the cluster that a flag has named",
+  "a program gets the cluster and token of the flags",
   { nodes: 1 },
   async ({ cluster }) => {
     await cluster.start();
     await using t = setting(cluster);
     await t.client.put("app/A", "1");
     // The failure ends the watch.
-    const program = ["--", "sh", "-c", 'echo "at $KEVA_ENDPOINTS"; exit 1'];
+    const script =
+      'cd /; echo "at $KEVA_ENDPOINTS $(cat $KEVA_TOKEN_FILE) ${KEVA_TOKEN-alone}"; exit 1';
+    const program = ["--token-file", "own.token", "--", "sh", "-c", script];
+    const { token } = await t.client.createToken("own");
+    Deno.writeTextFileSync(`${cluster.directory}/own.token`, token);
     for (const line of ["run app/", "lock one", "elect one me", "watch app/ --initial"]) {
-      const process = t.keva([...line.split(" "), ...program], { KEVA_ENDPOINTS: "elsewhere" });
+      const process = t.keva([...line.split(" "), ...program], {
+        KEVA_ENDPOINTS: "elsewhere",
+        KEVA_TOKEN: "stronger",
+      });
       await process.end();
-      assert.ok(process.lines.includes(`at ${cluster.nodes[0]?.endpoint}`), process.text);
+      assert.ok(
+        process.lines.includes(`at ${cluster.nodes[0]?.endpoint} ${token} alone`),
+        process.text,
+      );
     }
   },
 );

@@ -8,13 +8,12 @@ import { looksLikeQuotedKey } from "../io/key_argument.ts";
 import { printNotice, warn } from "../io/messages.ts";
 import type { Batch } from "./batches.ts";
 import { cannotRunError } from "./cannot_run.ts";
-import type { ConnectionFlags } from "../io/connection_flags.ts";
-import { clusterVariables } from "./cluster_variables.ts";
+import { clusterVariables, type ProgramFlags } from "./cluster_variables.ts";
 
 /** The time from SIGTERM to SIGKILL: less than the 10 s after which Docker kills a container. */
 export const SIGKILL_GRACE_SECONDS = 5;
 
-export type WatchProgramRunnerOptions = ConnectionFlags & {
+export type WatchProgramRunnerOptions = ProgramFlags & {
   readonly command: readonly string[];
   /** The program's standard input is the event as JSON instead of the value. */
   readonly json?: true | undefined;
@@ -68,7 +67,7 @@ export class WatchProgramRunner {
     const { command, json, keepGoing } = this.#options;
     const value = event.kind === "put" ? event.value : new Uint8Array(0);
     const ended = await this.#run({
-      variables: { ...clusterVariables(this.#options), ...variablesOf(event) },
+      variables: { ...clusterVariables(this.#context, this.#options), ...variablesOf(event) },
       input: json ? utf8(keyValueJsonLine(event)) : value,
       signal,
       graceMs: SIGKILL_GRACE_SECONDS * 1000,

@@ -221,7 +221,7 @@ class Holder {
     const text = fromUtf8(lock.key);
     this.#setDeadline();
     const started = program.start({
-      ...clusterVariables(this.#options),
+      ...clusterVariables(this.#context, this.#options),
       KEVA_FENCING_TOKEN: String(lock.fencingToken),
       KEVA_LOCK_KEY: text.ok && !text.value.includes("\0") ? text.value : printedKey(lock.key),
       KEVA_LOCK_LEASE: lock.lease,

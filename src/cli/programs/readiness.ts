@@ -4,8 +4,7 @@ import { EMPTY, sleep, unlessAborted } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { cannotRunError } from "./cannot_run.ts";
 import type { Variables } from "./key_variables.ts";
-import type { ConnectionFlags } from "../io/connection_flags.ts";
-import { clusterVariables } from "./cluster_variables.ts";
+import { clusterVariables, type ProgramFlags } from "./cluster_variables.ts";
 
 /**
  * Callers learn of an instance only after its check, so the pause between checks is a small share of
@@ -35,7 +34,7 @@ export type Readiness = (
 
 export function readiness(
   context: Context,
-  { ready, readyWithin, settle, ...flags }: ReadinessOptions & ConnectionFlags,
+  { ready, readyWithin, settle, ...flags }: ReadinessOptions & ProgramFlags,
 ): Readiness {
   const { clock } = context.ports;
   // What a probe such as curl prints does not belong in the program's log.
@@ -46,7 +45,7 @@ export function readiness(
   return async (given, outer, onAnswer, outdated) => {
     const late = new AbortController();
     const timer = clock.after(readyWithin * 1000, () => late.abort());
-    const variables = { ...clusterVariables(flags), ...Object.fromEntries(given) };
+    const variables = { ...clusterVariables(context, flags), ...Object.fromEntries(given) };
     const signal = AbortSignal.any([outer, late.signal, outdated ?? outer]);
     const startMs = clock.now();
     let cause = "";

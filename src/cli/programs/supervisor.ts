@@ -13,15 +13,14 @@ import { printNotice, warn } from "../io/messages.ts";
 import { cannotRunError } from "./cannot_run.ts";
 import type { Variables } from "./key_variables.ts";
 import type { Registration } from "./registration.ts";
-import type { ConnectionFlags } from "../io/connection_flags.ts";
-import { clusterVariables } from "./cluster_variables.ts";
+import { clusterVariables, type ProgramFlags } from "./cluster_variables.ts";
 
 /** As in shells, the exit code after a signal is this plus the signal's number. */
 const EXIT_SIGNALLED = 128;
 
 const ENDING_SIGNALS: readonly SignalName[] = ["SIGINT", "SIGQUIT", "SIGHUP"];
 
-export type SupervisorOptions = ConnectionFlags & {
+export type SupervisorOptions = ProgramFlags & {
   readonly command: readonly string[];
   readonly registration: Registration | undefined;
   readonly graceMs: number;
@@ -150,7 +149,7 @@ export class Supervisor {
       this.#ending.signal.throwIfAborted();
       program.setDeadline(limits.ttlMsMax);
       const started = program.start({
-        ...clusterVariables(this.#options),
+        ...clusterVariables(this.#context, this.#options),
         ...Object.fromEntries(variables),
       });
       if (!started.ok) throw cannotRunError(command, started.error);

@@ -10,6 +10,7 @@ import {
   ok,
   type PrepareProgram,
   type ProgramFailure,
+  type ProgramVariables,
   type Result,
   type SignalName,
   SIGNALS,
@@ -205,13 +206,13 @@ class Program implements GuardedProgram {
     this.#guard = guard;
   }
 
-  start(variables: Variables): Result<Promise<number>, ProgramFailure> {
+  start(variables: ProgramVariables): Result<Promise<number>, ProgramFailure> {
     const { command: [name = "", ...args], env, mark } = this.#options;
     try {
       const options = {
         args,
         clearEnv: true,
-        env: { ...env, ...variables, ...mark && { [MARK_VARIABLE]: mark } },
+        env: definedVariables({ ...env, ...variables, ...mark && { [MARK_VARIABLE]: mark } }),
         detached: mark === undefined,
       };
       const child = this.#child = new Deno.Command(name, { ...options, stdin: "inherit" }).spawn();
@@ -442,6 +443,11 @@ class Countdown {
       Math.min(this.#endsAtMs - performance.now(), this.#endsAtWallMs - Date.now()),
     );
   }
+}
+
+export function definedVariables(variables: ProgramVariables): Variables {
+  const defined = Object.entries(variables).filter(([, value]) => value !== undefined);
+  return Object.fromEntries(defined) as Variables;
 }
 
 export function programFailureOf(error: unknown): ProgramFailure {
