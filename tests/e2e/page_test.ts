@@ -437,6 +437,11 @@ async function offers({ browser, client, n1 }: Stage): Promise<void> {
   await visit.go("#/keys?prefix=hidden/");
   await visit.sees('the permission "read"', ".list");
   await visit.sees("You may not watch these keys", ".changes");
+  const lock = await client.lock("hidden/lock");
+  await visit.go("#/leases");
+  await visit.sees("Locks whose keys you may not read are left out", ".locks");
+  await visit.check("leases-hidden");
+  await lock.release();
   for (const [at, value] of [["", "second"], [`&at=${revision}`, "first"]] as const) {
     await visit.go(`#/keys?prefix=theirs/&key=theirs/a${at}`);
     await visit.sees(value, ".value pre");

@@ -92,6 +92,8 @@ export const leaseRoutes: readonly Route[] = [
     async run({ service, caller, query, options }) {
       const listed = await service.leases.list(caller, options);
       if (!listed.ok) return listed;
+      const hidden = query.owner !== undefined && service.leases.checkOwner(caller, query.owner);
+      if (hidden) return err(hidden);
       const { revision, leases } = listed.value;
       const ownerOf = service.leases.visibleOwner(caller);
       const all = leases.values().map((lease) => ({ ...fieldsOf(lease), owner: ownerOf(lease) }))

@@ -181,6 +181,11 @@ export class LeaseService {
       seesAll || lease.owner?.account === accountOf(caller) ? ownerName(lease) : undefined;
   }
 
+  /** Refuses to select leases by an owner that `caller` may not see, as there would seem to be none. */
+  checkOwner(caller: Caller, owner: string): ServiceError | null {
+    return owner === caller.name ? null : this.#options.access.check(caller, "inspect");
+  }
+
   /** Looks up a lease and its remaining time. `lease` is null if it does not exist. */
   async describe(
     caller: Caller,

@@ -86,7 +86,9 @@ export function Leases(
         source={found}
         actions={age}
       >
-        {value?.locks.length === 0 && <p class="quiet">None is held.</p>}
+        {value?.leases.some(({ partial }) => partial)
+          ? <p class="quiet">Locks whose keys you may not read are left out.</p>
+          : value?.locks.length === 0 && <p class="quiet">None is held.</p>}
         {value !== undefined && value.locks.length > 0 && (
           <table>
             <TableHead names={["Lock", "Held by lease", "Fencing token", "Waiting"]} />

@@ -63,7 +63,7 @@ laptopTest(
       await ok(`put ${name}/${id} x --lease ${id + 1} --token-file ${name}`);
     }
     assert.match(await ok("lease list --owner b"), /^ID +TTL +LEFT +OWNER\n0+3 .* b$/);
-    assert.equal(await ok("lease list --owner b --token-file a"), "There are no leases.");
+    assert.match(await laptop.fails("lease list --owner b --token-file a".split(" ")), /"inspect"/);
     assert.match(await laptop.fails("lease revoke --owner b --token-file a".split(" ")), /"admin"/);
     const { stderr } = await laptop.keva(["token", "revoke", "a"]);
     const [, command = ""] =
