@@ -9,11 +9,12 @@ import { backupIdOf } from "../../node/mod.ts";
 import { restoresBefore } from "../../setup/mod.ts";
 import { nodeInDirectory } from "../connect/local_nodes.ts";
 import type { Context } from "../context.ts";
+import { warn } from "../io/messages.ts";
 import { openBackupStore } from "./stored_backup.ts";
 
 /**
  * A phrase that says how far the backups go, or undefined if none is newer than `state`. Those of a
- * cluster that was restored since count too.
+ * cluster that was restored since count too, because it may continue this data.
  */
 export async function newerBackups(
   context: Context,
@@ -28,12 +29,16 @@ export async function newerBackups(
   if (backup?.to === undefined || origin === undefined) return undefined;
   const store = await openBackupStore(context, backup.to, backup);
   const clusters = await listClusters(store);
-  if (!clusters.ok) return `the backups may have later writes, but ${clusters.error}`;
-  const counts = (files: ClusterFiles) =>
-    backupIdOf(state, origin).startsWith(files.id) ||
-    restoresBefore(newestRevision(files)) > restoresBefore(state.applied);
-  const newest = Math.max(0, ...clusters.value.filter(counts).map(newestRevision));
-  if (newest <= state.applied) return undefined;
-  const place = printableText(store.location);
-  return `the backups in ${place} go up to revision ${newest}, and this data only to ${state.applied}`;
+  // A recovery must not depend on the location, which the same disaster may have taken.
+  if (!clusters.ok) return void warn(context, `the backups may be newer, but ${clusters.error}`);
+  const isNewer = (files: ClusterFiles) =>
+    backupIdOf(state, origin).startsWith(files.id)
+      ? newestRevision(files) > state.applied
+      : restoresBefore(newestRevision(files)) > restoresBefore(state.applied);
+  const [newer] = clusters.value.filter(isNewer)
+    .sort((a, b) => newestRevision(b) - newestRevision(a));
+  if (newer === undefined) return undefined;
+  const which = printableText(`${newer.cluster} (${newer.id}) in ${store.location}`);
+  return `the backups of ${which} go up to revision ${newestRevision(newer)}, and this data only ` +
+    `to ${state.applied}`;
 }

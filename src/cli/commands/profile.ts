@@ -103,7 +103,9 @@ function useCommand(context: Context) {
 /** The user would believe to have switched, while commands still go to the other cluster. */
 function checkNotOverridden({ env }: Context, { name, endpoints }: Profile): void {
   const { KEVA_PROFILE = name, KEVA_ENDPOINTS } = env;
-  const isElsewhere = KEVA_ENDPOINTS?.split(",").every((url) => !endpoints.includes(url));
+  const isElsewhere = KEVA_ENDPOINTS?.split(",").every((given) =>
+    !endpoints.some((url) => url === given || url.endsWith(`//${given}`))
+  );
   if (!isElsewhere && KEVA_PROFILE === name) return;
   const variable = isElsewhere ? "KEVA_ENDPOINTS" : "KEVA_PROFILE";
   throw usageError(`${variable} wins over the current profile in this shell; unset it first`);

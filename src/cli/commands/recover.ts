@@ -122,7 +122,7 @@ export function recoverCommand(context: Context) {
           : await newerBackups(context, recovery.found[0].path, loaded.state);
         if (newer !== undefined && !isFile) {
           throw new CommandError(
-            `${newer}; restore from the backups, or give --revive-revoked to lose any later ` +
+            `${newer}; restore from the backups, or give --revive-revoked to go on without their ` +
               "writes and revocations",
           );
         }

@@ -29,7 +29,9 @@ export function withImpliedFlags<T extends ConnectionFlags>({ env }: Context, gi
   const options: T = { ...Object.fromEntries(ofShell), ...given };
   if ((options.profile ?? options.workingDirectory) !== undefined) return options;
   const endpoints = options.endpoints ?? env["KEVA_ENDPOINTS"];
-  // --profile does not go with these variables.
-  const hasOthers = Object.keys(env).some((name) => /^KEVA_(ENDPOINTS|TOKEN|CACERT)/.test(name));
-  return { ...options, endpoints, profile: hasOthers ? undefined : env["KEVA_PROFILE"] };
+  const { KEVA_PROFILE: profile, KEVA_TOKEN_FILE, KEVA_CACERT } = env;
+  // --profile replaces the variables for a token and a CA, and a token itself is never printed.
+  if (profile === undefined || "KEVA_TOKEN" in env) return { ...options, endpoints };
+  const [tokenFile, cacert] = [options.tokenFile ?? KEVA_TOKEN_FILE, options.cacert ?? KEVA_CACERT];
+  return { ...options, endpoints, profile, tokenFile, cacert };
 }

@@ -139,8 +139,13 @@ function chooseEnding(options: Options, request: Request): Result<Ending, Servic
   const inFiles = (policy?.fileRules ?? []).map(({ rule }) => rule)
     .filter((rule) => endsName && isRuleAbout(rule, name));
   const isLeftOver = rules.length > 0 || (record !== undefined && record.since !== ENDED) ||
-    (acceptsCertificates && record === undefined && (inFiles.length > 0 || policy?.hasUpgradeRule));
-  if (countOf(held) === 0 && !isLeftOver) return err(missing);
+    (acceptsCertificates && inFiles.length > 0 && record === undefined);
+  if (countOf(held) === 0 && !isLeftOver) {
+    // Only a rule tells a name from another CA, which the upgrade's rule admits, from a typing error.
+    const mayBeAdmitted = acceptsCertificates && record === undefined && policy?.hasUpgradeRule;
+    const advice = ` For a name from another CA, first add the rule "p, ${name}, *, admin, deny".`;
+    return err(mayBeAdmitted ? { ...missing, detail: missing.detail + advice } : missing);
+  }
   // A delayed request must not end what was made after it was sent.
   if (countOf(ended) === 0 && (!endsName || rules.some(({ revision }) => revision > asOf))) {
     return err({ ...missing, detail: `The name ${name} is newer than this request, and stays.` });

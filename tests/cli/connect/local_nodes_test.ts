@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { type Disk, DiskError, ok, utf8 } from "../../../src/base/mod.ts";
 import { resolveConnectionSettings } from "../../../src/cli/connect/connect.ts";
+import { connectionWords, withImpliedFlags } from "../../../src/cli/io/connection_flags.ts";
 import type { Context } from "../../../src/cli/mod.ts";
 import { encodeRegistry } from "../../../src/members/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
@@ -157,6 +158,12 @@ Deno.test("no profile becomes the current one while a variable names another clu
   assert.match(await use({ KEVA_ENDPOINTS: "https://near:1" }), /KEVA_ENDPOINTS wins/);
   assert.match(await use({ KEVA_PROFILE: "near" }), /KEVA_PROFILE wins/);
   assert.match(await use({ KEVA_ENDPOINTS: "https://far:1" }), /^The current profile is far/);
+});
+
+Deno.test("an undo names the profile of a variable, with the token that went with it", () => {
+  const { context } = world({ env: { KEVA_PROFILE: "far", KEVA_TOKEN_FILE: "own.token" } });
+  const flags = connectionWords(withImpliedFlags(context, {}));
+  assert.equal(flags.join(" "), "--profile far --token-file own.token");
 });
 
 Deno.test("an empty variable selects neither another cluster nor other credentials", async () => {

@@ -71,13 +71,15 @@ for (const options of [{ level: 4 }, { file: { text: "p, outside, *, read" } }])
   });
 }
 
-Deno.test("a name from another CA that only the upgrade's rule admits can be revoked", async () => {
-  const { access, may, tokens, upgrade } = await secureService({
+Deno.test("a name from another CA that only the upgrade's rule admits is revoked as advised", async () => {
+  const { access, allow, may, tokens, upgrade } = await secureService({
     level: 4,
     acceptsCertificates: true,
   });
   await upgrade();
   const outside = valueOf(access.identify({ authorization: null, certified: "outside" }));
+  const { detail } = errorOf(await tokens.revoke(OPERATOR, "outside"));
+  await allow(/first add the rule "(.*)"/.exec(detail)?.[1] ?? assert.fail(detail));
   valueOf(await tokens.revoke(OPERATOR, "outside"));
   assert.ok(!may(outside, "read"));
 });
