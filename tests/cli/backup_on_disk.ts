@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { MemoryDisk } from "../../src/memory/mod.ts";
 import type { TestCluster } from "../../src/mod.ts";
 import { systemClock } from "../../src/platform/mod.ts";
+import { until } from "../support/wait.ts";
 import { on, withCluster, writeFile } from "./machines.ts";
 
 const NODES = ["host1", "host2"].map((identity, i) =>
@@ -20,6 +21,10 @@ export function withBackup(test: (cluster: TestCluster, disk: MemoryDisk) => Pro
     const disk = new MemoryDisk(systemClock());
     writeFile(disk, "/keva.toml", CONFIG);
     const client = cluster.node("n1").client();
+    await until(
+      "the cluster has its origin",
+      async () => Boolean((await client.endpoints()).origin),
+    );
     await client.put("a", "1");
     await client.put("b", new Uint8Array(300_000), { ttlMs: 1_000_000 });
     assert.equal((await on(cluster, ["backup", "/a.snap"], { disk })).exit, 0);
