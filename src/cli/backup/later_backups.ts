@@ -27,6 +27,7 @@ import {
   type Result,
   SETTINGS_FORMAT_LEVEL,
 } from "../../base/mod.ts";
+import { directoryOf } from "../../host/mod.ts";
 import type { RecordSource } from "../../kv/mod.ts";
 import {
   PREDECESSOR_CLUSTER_RECORD,
@@ -75,32 +76,38 @@ type Neighbours = {
   readonly id: string | undefined;
 };
 
-const BACKUP_FILE = /\.snap(\.gz)?(\.age)?$/;
+const BACKUP_FILE = /\.snap(\.gz|\.age)*$/;
 
 /** Undefined if there are no other backups. Throws {@link CommandError} if they cannot be read. */
 export async function revocationsAfter(
   context: Context,
   request: Request,
 ): Promise<KeptRevocations | undefined> {
-  const neighbours = await neighboursOf(context, request);
-  if (neighbours === undefined) return undefined;
+  const places: Neighbours[] = [];
+  for (const location of locationsOf(context, request.argument)) {
+    places.push(...[await neighboursOf(context, request, location) ?? []].flat());
+  }
+  if (places.length === 0) return undefined;
   const content = request.content ?? await checkBackupFrom(context, request);
   const { gunzip, age } = context;
   const unpacking = { gunzip, age, identities: request.identities ?? [] };
   return await withCounter(context, request.signal, async ({ hash, pause }) => {
     const unpack: Reading["unpack"] = (source) => unpackBackup(source, unpacking);
-    const reading = { store: neighbours.store, unpack, hash, pause };
-    // Without an origin, only the name of a file tells whether it is of the same cluster.
-    const unnamed = originOf(content) === undefined ? [] : neighbours.unnamed;
-    const found = await clustersOfUnnamed(unnamed, reading);
-    const { clusters, id } = neighbours;
-    const own = await ownNewest(content, [
-      ...clusters.filter((one) => (id ?? originOf(content))?.startsWith(one.id)),
-      ...found.filter((one) => one.id === hex(content.head.cluster)),
-    ], reading);
-    const { restoresMax } = request;
-    const all = [...clusters, ...found];
-    const heirs = await successors(content, { clusters: all, id, restoresMax }, reading);
+    let own: RecordsAt = { records: new RecordSet(content.records), revision: revisionOf(content) };
+    const heirs: Successor[] = [];
+    for (const { store, clusters, unnamed, id } of places) {
+      const reading = { store, unpack, hash, pause };
+      const origin = originOf(content);
+      // Without an origin, only the name of a file tells whether it is of the same cluster.
+      const found = await clustersOfUnnamed(origin === undefined ? [] : unnamed, reading);
+      const files = [
+        ...clusters.filter((one) => (id ?? origin)?.startsWith(one.id)),
+        ...found.filter((one) => one.id === hex(content.head.cluster)),
+      ];
+      own = await ownNewest(own, { files, origin }, reading);
+      const all = { clusters: [...clusters, ...found], id, restoresMax: request.restoresMax };
+      heirs.push(...await successors(content, all, reading));
+    }
     const states = [{ records: own.records, forkedAt: Infinity }, ...heirs];
     const before = new RecordSet(content.records);
     const restored = { records: new RecordSet(before), level: content.head.level, hash };
@@ -118,10 +125,11 @@ export async function revocationsAfter(
   });
 }
 
-async function neighboursOf(context: Context, request: Request): Promise<Neighbours | undefined> {
-  const { argument, config, signal, moment } = request;
-  if (argument === "-") return undefined;
-  const location = followLinks(context, backupLocation(argument));
+async function neighboursOf(
+  context: Context,
+  { config, signal, moment }: Request,
+  location: BackupLocation,
+): Promise<Neighbours | undefined> {
   const { place, name } = moment ? { place: location, name: "" } : splitLocation(location);
   const id = moment?.clusterId ?? parseBackupName(name.replace(/\.gz\b/, ""))?.id;
   const store = await openBackupStore(context, place, config);
@@ -135,13 +143,16 @@ async function neighboursOf(context: Context, request: Request): Promise<Neighbo
   return { store, clusters: known(await listClusters(store)), unnamed, id };
 }
 
-/** A link such as `latest.snap` leads to the directory that has the later backups. */
-function followLinks({ ports: { disk } }: Context, location: BackupLocation): BackupLocation {
-  if (location.kind !== "path") return location;
-  return {
-    ...location,
-    path: ignoreDiskError(() => disk.resolve?.(location.path).path) ?? location.path,
-  };
+/** The later backups may be beside a link, or beside its target if that is in another directory. */
+function locationsOf({ ports: { disk } }: Context, argument: string): BackupLocation[] {
+  if (argument === "-") return [];
+  const given = backupLocation(argument);
+  if (given.kind !== "path") return [given];
+  const resolve = (path: string) => ignoreDiskError(() => disk.resolve?.(path));
+  const target = resolve(given.path);
+  const isElsewhere = target?.kind === "file" &&
+    directoryOf(target.path) !== resolve(directoryOf(given.path))?.path;
+  return isElsewhere ? [given, { ...given, path: target.path }] : [given];
 }
 
 type Successor = LaterState & { readonly files: ClusterFiles };
@@ -172,16 +183,17 @@ async function clustersOfUnnamed(
 }
 
 async function ownNewest(
-  content: Content,
-  own: readonly ClusterFiles[],
+  start: RecordsAt,
+  { files, origin }: {
+    readonly files: readonly ClusterFiles[];
+    readonly origin: string | undefined;
+  },
   reading: Reading,
 ): Promise<RecordsAt> {
-  const origin = originOf(content);
-  const start = { records: new RecordSet(content.records), revision: revisionOf(content) };
   const newest = await newestRecords(start, {
     ...reading,
-    full: own.flatMap(({ full }) => full).sort((a, b) => a.revision - b.revision),
-    changes: own.flatMap(({ changes }) => changes),
+    full: files.flatMap(({ full }) => full).sort((a, b) => a.revision - b.revision),
+    changes: files.flatMap(({ changes }) => changes),
     isWanted: (backup) => origin === undefined || originOf(backup) === origin,
   });
   return known(newest) ?? start;

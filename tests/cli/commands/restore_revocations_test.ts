@@ -145,6 +145,8 @@ Deno.test("a named file keeps the revocations of the later backups beside it, wh
   assert.deepEqual((await restore(disk, "own/monday.snap")).tokens, ["kept"], "through a link");
   Object.assign(disk, { resolve: undefined });
   writeFile(disk, "own/tuesday.snap", disk.read(second, 1e7));
+  disk.makeDirectory("archive");
+  Object.assign(disk, { resolve: () => ({ path: "archive/monday.snap", kind: "file" }) });
   assert.deepEqual((await restore(disk, "own/monday.snap")).tokens, ["kept"]);
 });
 
