@@ -1,9 +1,12 @@
 /** A backup in memory, and the configuration of a new cluster, for the commands that restore. */
 
 import assert from "node:assert/strict";
+import { checkBackup } from "../../src/backup/mod.ts";
+import { storedRegistryOfAnyCluster } from "../../src/members/mod.ts";
 import { MemoryDisk } from "../../src/memory/mod.ts";
-import type { TestCluster } from "../../src/mod.ts";
-import { systemClock } from "../../src/platform/mod.ts";
+import type { KevaClient, TestCluster } from "../../src/mod.ts";
+import { nativeHash, systemClock } from "../../src/platform/mod.ts";
+import { valueOf } from "../support/value_of.ts";
 import { until } from "../support/wait.ts";
 import { on, withCluster, writeFile } from "./machines.ts";
 
@@ -21,13 +24,19 @@ export function withBackup(test: (cluster: TestCluster, disk: MemoryDisk) => Pro
     const disk = new MemoryDisk(systemClock());
     writeFile(disk, "/keva.toml", CONFIG);
     const client = cluster.node("n1").client();
-    await until(
-      "the cluster has its origin",
-      async () => Boolean((await client.endpoints()).origin),
-    );
+    await untilRegistered(client);
     await client.put("a", "1");
     await client.put("b", new Uint8Array(300_000), { ttlMs: 1_000_000 });
     assert.equal((await on(cluster, ["backup", "/a.snap"], { disk })).exit, 0);
     await test(cluster, disk);
+  });
+}
+
+/** A new cluster stores its members and its origin shortly after it has begun to serve. */
+export async function untilRegistered(client: KevaClient): Promise<void> {
+  await until("the state has the cluster's origin", async () => {
+    const source = { path: "", chunks: (await client.backup()).chunks };
+    const read = await checkBackup(source, { hash: nativeHash(), pause: async () => {} });
+    return storedRegistryOfAnyCluster(valueOf(read).records) !== null;
   });
 }

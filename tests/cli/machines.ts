@@ -317,7 +317,7 @@ export async function withCluster(
 export function on(
   cluster: TestCluster,
   args: readonly string[],
-  { stdin = "", ...options }: Pick<WorldOptions, "disk" | "overrides"> & {
+  { stdin = "", ...options }: Pick<WorldOptions, "disk" | "env" | "overrides"> & {
     readonly stdin?: string | Uint8Array;
   } = {},
 ): Promise<Transcript> {

@@ -6,6 +6,7 @@ import type { KevaClient } from "../../../src/client/mod.ts";
 import { nativeDisk } from "../../../src/platform/mod.ts";
 import { textOf } from "../../client/real_client.ts";
 import type { Transcript } from "../fake_context.ts";
+import { untilRegistered } from "../backup_on_disk.ts";
 import { on, withCluster } from "../machines.ts";
 
 type Keva = (line: string, stdin?: string, env?: Record<string, string>) => Promise<Transcript>;
@@ -46,6 +47,7 @@ function deletion(range: Record<string, string>): string {
 }
 
 test("a slip is refused before anything has changed", async (keva, client) => {
+  await untilRegistered(client);
   const revision = await client.revision();
   const slips: [line: string, complaint: RegExp, stdin?: string][] = [
     ["put shop/url", /standard input is empty/],

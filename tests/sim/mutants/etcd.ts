@@ -67,9 +67,9 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     name: "etcd-compaction-loses-deletion",
     story: "A watch lacks the deletions of the revision that was compacted.",
     ...of(WATCHES),
-    find: "changes = withoutOmitted(batch?.changes ?? [], request);",
+    find: "changes = withoutOmitted(batch.changes, request);",
     replace:
-      "changes = (batch?.changes ?? []).filter((one) => one.item || one.revision !== state.compacted);",
+      "changes = batch.changes.filter((one) => one.item || one.revision !== state.compacted);",
     net: "tests/service/watch/range_watches_test.ts",
     only: "deletion of the compacted",
     expects: /the deletion is lost/,
