@@ -17,16 +17,13 @@ export type SignalName = keyof typeof SIGNALS;
 
 export type ProgramFailure = { readonly isMissing: boolean; readonly reason: string };
 
-/** Environment variables in addition to those of this process. An undefined one is removed. */
-export type ProgramVariables = Readonly<Record<string, string | undefined>>;
-
 /** A program with a deadline. Signals reach it and all processes that it has started. */
 export type GuardedProgram = {
   /**
    * Starts the program with the standard streams of this process, and with these further variables.
    * The promise has its exit code, or 128 plus the number of the signal that ended it.
    */
-  start(variables: ProgramVariables): Result<Promise<number>, ProgramFailure>;
+  start(variables: Readonly<Record<string, string>>): Result<Promise<number>, ProgramFailure>;
   /**
    * Sets when the program gets SIGKILL; SIGTERM comes `graceMs` earlier. This holds even if this
    * process freezes. If this process is killed, the program is stopped at once. Call this before
@@ -76,7 +73,8 @@ export type PrepareProgram = (
 ) => Promise<Result<GuardedProgram, string>>;
 
 export type ProgramRunOptions = {
-  readonly variables: ProgramVariables;
+  /** Environment variables in addition to those of this process. */
+  readonly variables: Readonly<Record<string, string>>;
   /** The program's standard input, which it need not read. Stdout and stderr are inherited. */
   readonly input: Uint8Array;
   /** An abort sends SIGTERM to the program and its children, and SIGKILL after `graceMs`. */

@@ -56,6 +56,7 @@ const OTHER_VARIABLES = [
   "KEVA_CERT",
   "KEVA_KEY",
   "KEVA_TRACE",
+  "KEVA_INHERITED_FLAGS",
   "KEVA_FENCING_TOKEN", // these three are set by `keva lock`
   "KEVA_LOCK_KEY",
   "KEVA_LOCK_LEASE",

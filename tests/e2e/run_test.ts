@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { limits } from "../../src/base/mod.ts";
 import { program } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
-import { clusterTest } from "./support/cluster.ts";
+import { BINARY, clusterTest } from "./support/cluster.ts";
 import { textOf } from "./support/kv.ts";
 import { setting, starts, WAIT } from "./support/run.ts";
 
@@ -31,32 +31,41 @@ clusterTest("keva run passes on variables and the exit code", { nodes: 1 }, asyn
   assert.equal(textOf((await t.client.get("app/PATH"))!.value), "/somewhere");
 });
 
-clusterTest(
-  "a program gets the cluster and token of the flags",
-  { nodes: 1 },
-  async ({ cluster }) => {
-    await cluster.start();
-    await using t = setting(cluster);
-    await t.client.put("app/A", "1");
-    // The failure ends the watch.
-    const script =
-      'cd /; echo "at $KEVA_ENDPOINTS $(cat $KEVA_TOKEN_FILE) ${KEVA_TOKEN-alone}"; exit 1';
-    const program = ["--token-file", "own.token", "--", "sh", "-c", script];
-    const { token } = await t.client.createToken("own");
-    Deno.writeTextFileSync(`${cluster.directory}/own.token`, token);
-    for (const line of ["run app/", "lock one", "elect one me", "watch app/ --initial"]) {
-      const process = t.keva([...line.split(" "), ...program], {
-        KEVA_ENDPOINTS: "elsewhere",
-        KEVA_TOKEN: "stronger",
-      });
-      await process.end();
-      assert.ok(
-        process.lines.includes(`at ${cluster.nodes[0]?.endpoint} ${token} alone`),
-        process.text,
-      );
-    }
-  },
-);
+clusterTest("a keva in a program inherits the flags", { nodes: 1 }, async ({ cluster }) => {
+  await cluster.start();
+  await using t = setting(cluster);
+  await t.client.put("app/A", "1");
+  const { token } = await t.client.createToken("own");
+  Deno.writeTextFileSync(`${cluster.directory}/own.token`, token);
+  const env = { KEVA_ENDPOINTS: "127.0.0.1:1", KEVA_TOKEN: "stronger" };
+  const said = async (line: string, script: string) => {
+    // The failure ends a watch.
+    const program = ["--", "sh", "-c", `cd /; ${script}; exit 1`, BINARY];
+    const process = t.keva([...line.split(" "), ...program], env);
+    await process.end();
+    return process.text;
+  };
+  for (const line of ["run app/", "lock one", "elect one me", "watch app/ --initial"]) {
+    const script = '"$0" put by x && "$0" history by --limit 1; echo "has $KEVA_ENDPOINTS"';
+    assert.match(
+      await said(`${line} --token-file own.token`, script),
+      / own put by .*\nhas 127.0.0.1:1/,
+    );
+  }
+  const lock = "lock one --token-file own.token";
+  assert.match(await said(lock, 'KEVA_ENDPOINTS=: "$0" get app/A'), /KEVA_ENDPOINTS: /);
+  assert.match(await said(lock, 'KEVA_TOKEN=wrong "$0" get app/A'), /not "Bearer"/);
+  const asText = await said(`lock one --token ${token}`, 'env; "$0" get app/A');
+  assert.deepEqual([/does not hand on/.test(asText), asText.includes(token)], [true, false]);
+});
+
+clusterTest("keva lock lets a script's last filter finish", { nodes: 1 }, async ({ cluster }) => {
+  await cluster.start();
+  await using t = setting(cluster);
+  const script = "echo all | tee >(sleep 0.05; cat > copy) > /dev/null";
+  assert.equal((await t.keva(["lock", "one", "--", "bash", "-c", script]).end()).code, 0);
+  assert.equal(Deno.readTextFileSync(`${cluster.directory}/copy`), "all\n");
+});
 
 clusterTest("keva run --restart restarts once for a batch", { nodes: 1 }, async ({ cluster }) => {
   await cluster.start();

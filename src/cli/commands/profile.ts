@@ -100,7 +100,7 @@ function useCommand(context: Context) {
     });
 }
 
-/** The user would believe to have switched, while commands still go to the other cluster. */
+/** Otherwise the profile would seem to be in use, while commands go to another cluster. */
 function checkNotOverridden({ env }: Context, { name, endpoints }: Profile): void {
   const { KEVA_PROFILE = name, KEVA_ENDPOINTS } = env;
   const isElsewhere = KEVA_ENDPOINTS?.split(",").every((given) =>
@@ -134,6 +134,7 @@ function getCommand(context: Context) {
     .addOption(profileOption())
     .addHelpText("after", GET_EPILOGUE)
     .action(async (field, options) => {
+      if (options.profile === undefined) checkNotOverridden(context, chosen(context, options));
       const value = field === "token"
         ? chosen(context, options).token
         : (await valuesOf(context, options))[field];

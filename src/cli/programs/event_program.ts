@@ -8,12 +8,12 @@ import { looksLikeQuotedKey } from "../io/key_argument.ts";
 import { printNotice, warn } from "../io/messages.ts";
 import type { Batch } from "./batches.ts";
 import { cannotRunError } from "./cannot_run.ts";
-import { clusterVariables, type ProgramFlags } from "./cluster_variables.ts";
+import { type InheritedFlags, variableWithFlags } from "../connect/inherited_flags.ts";
 
 /** The time from SIGTERM to SIGKILL: less than the 10 s after which Docker kills a container. */
 export const SIGKILL_GRACE_SECONDS = 5;
 
-export type WatchProgramRunnerOptions = ProgramFlags & {
+export type WatchProgramRunnerOptions = InheritedFlags & {
   readonly command: readonly string[];
   /** The program's standard input is the event as JSON instead of the value. */
   readonly json?: true | undefined;
@@ -30,6 +30,7 @@ type Occasion = WatchEvent | {
 export class WatchProgramRunner {
   readonly #context: Context;
   readonly #options: WatchProgramRunnerOptions;
+  readonly #inherited: Record<string, string>;
   readonly #run: RunProgram;
   /** The id of the event before the current one. */
   #previous: string | undefined;
@@ -40,6 +41,7 @@ export class WatchProgramRunner {
     if (run === undefined) throw cannotRunError(options.command, { isMissing: true, reason: "" });
     this.#context = context;
     this.#options = options;
+    this.#inherited = variableWithFlags(context, options);
     this.#run = run;
   }
 
@@ -67,7 +69,7 @@ export class WatchProgramRunner {
     const { command, json, keepGoing } = this.#options;
     const value = event.kind === "put" ? event.value : new Uint8Array(0);
     const ended = await this.#run({
-      variables: { ...clusterVariables(this.#context, this.#options), ...variablesOf(event) },
+      variables: { ...this.#inherited, ...variablesOf(event) },
       input: json ? utf8(keyValueJsonLine(event)) : value,
       signal,
       graceMs: SIGKILL_GRACE_SECONDS * 1000,

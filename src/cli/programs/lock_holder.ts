@@ -27,7 +27,7 @@ import { onSignals, untilAnyAborted } from "../io/interruption.ts";
 import { printNotice, warn } from "../io/messages.ts";
 import { clientCommand, parseSeconds, parseSecondsOrZero, timeoutOption } from "../io/options.ts";
 import { cannotRunError } from "./cannot_run.ts";
-import { clusterVariables } from "./cluster_variables.ts";
+import { variableWithFlags } from "../connect/inherited_flags.ts";
 
 const EXIT_BUSY = 75;
 const EXIT_LOST = 76;
@@ -123,6 +123,7 @@ type HolderOptions = RunWithLockOptions & {
 class Holder {
   readonly #context: Context;
   readonly #options: HolderOptions;
+  readonly #inherited: Record<string, string>;
   readonly #marginMs: number;
   /** Aborted by a signal while no program runs. The abort reason is the signal's name. */
   readonly #interruption = new AbortController();
@@ -135,6 +136,7 @@ class Holder {
   constructor(context: Context, options: HolderOptions) {
     this.#context = context;
     this.#options = options;
+    this.#inherited = variableWithFlags(context, options);
     this.#marginMs = Math.min(options.ttl * 1000 * MARGIN.shareOfTtl, MARGIN.msMax);
   }
 
@@ -221,7 +223,7 @@ class Holder {
     const text = fromUtf8(lock.key);
     this.#setDeadline();
     const started = program.start({
-      ...clusterVariables(this.#context, this.#options),
+      ...this.#inherited,
       KEVA_FENCING_TOKEN: String(lock.fencingToken),
       KEVA_LOCK_KEY: text.ok && !text.value.includes("\0") ? text.value : printedKey(lock.key),
       KEVA_LOCK_LEASE: lock.lease,

@@ -4,7 +4,7 @@ import { EMPTY, sleep, unlessAborted } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { cannotRunError } from "./cannot_run.ts";
 import type { Variables } from "./key_variables.ts";
-import { clusterVariables, type ProgramFlags } from "./cluster_variables.ts";
+import { type InheritedFlags, variableWithFlags } from "../connect/inherited_flags.ts";
 
 /**
  * Callers learn of an instance only after its check, so the pause between checks is a small share of
@@ -34,18 +34,19 @@ export type Readiness = (
 
 export function readiness(
   context: Context,
-  { ready, readyWithin, settle, ...flags }: ReadinessOptions & ProgramFlags,
+  { ready, readyWithin, settle, ...flags }: ReadinessOptions & InheritedFlags,
 ): Readiness {
   const { clock } = context.ports;
   // What a probe such as curl prints does not belong in the program's log.
   const run = ready ? context.findProgram(["/bin/sh", "-c", `exec > /dev/null; ${ready}`]) : null;
   if (run === undefined) throw cannotRunError(["/bin/sh"], { isMissing: true, reason: "" });
+  const inherited = variableWithFlags(context, flags);
   const pause = (ms: number, signal: AbortSignal) =>
     unlessAborted(sleep(clock, ms), signal).catch(() => {});
   return async (given, outer, onAnswer, outdated) => {
     const late = new AbortController();
     const timer = clock.after(readyWithin * 1000, () => late.abort());
-    const variables = { ...clusterVariables(context, flags), ...Object.fromEntries(given) };
+    const variables = { ...Object.fromEntries(given), ...inherited };
     const signal = AbortSignal.any([outer, late.signal, outdated ?? outer]);
     const startMs = clock.now();
     let cause = "";

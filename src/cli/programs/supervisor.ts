@@ -13,14 +13,14 @@ import { printNotice, warn } from "../io/messages.ts";
 import { cannotRunError } from "./cannot_run.ts";
 import type { Variables } from "./key_variables.ts";
 import type { Registration } from "./registration.ts";
-import { clusterVariables, type ProgramFlags } from "./cluster_variables.ts";
+import { type InheritedFlags, variableWithFlags } from "../connect/inherited_flags.ts";
 
 /** As in shells, the exit code after a signal is this plus the signal's number. */
 const EXIT_SIGNALLED = 128;
 
 const ENDING_SIGNALS: readonly SignalName[] = ["SIGINT", "SIGQUIT", "SIGHUP"];
 
-export type SupervisorOptions = ProgramFlags & {
+export type SupervisorOptions = InheritedFlags & {
   readonly command: readonly string[];
   readonly registration: Registration | undefined;
   readonly graceMs: number;
@@ -43,6 +43,7 @@ type Run = {
 export class Supervisor {
   readonly #context: Context;
   readonly #options: SupervisorOptions;
+  readonly #inherited: Record<string, string>;
   /** Aborted once no program may start any more. If none runs, the reason is the name of a signal. */
   readonly #ending = new AbortController();
   #run: Run | undefined;
@@ -53,6 +54,7 @@ export class Supervisor {
   constructor(context: Context, options: SupervisorOptions) {
     this.#context = context;
     this.#options = options;
+    this.#inherited = variableWithFlags(context, options);
   }
 
   get isExpectedToEnd(): boolean {
@@ -149,8 +151,8 @@ export class Supervisor {
       this.#ending.signal.throwIfAborted();
       program.setDeadline(limits.ttlMsMax);
       const started = program.start({
-        ...clusterVariables(this.#context, this.#options),
         ...Object.fromEntries(variables),
+        ...this.#inherited,
       });
       if (!started.ok) throw cannotRunError(command, started.error);
       this.#hasRun = true;

@@ -10,7 +10,6 @@ import {
   ok,
   type PrepareProgram,
   type ProgramFailure,
-  type ProgramVariables,
   type Result,
   type SignalName,
   SIGNALS,
@@ -45,6 +44,9 @@ const GUARD_DELAY_SHARE = 0.2;
 
 /** A terminal sends these to a whole process group. */
 const TERMINAL_SIGNALS: readonly SignalName[] = ["SIGINT", "SIGQUIT", "SIGWINCH"];
+
+/** How long the children of a program that has succeeded may go on before they get SIGTERM. */
+const FINISH_MS = 2_000;
 
 type Variables = Readonly<Record<string, string>>;
 
@@ -206,13 +208,13 @@ class Program implements GuardedProgram {
     this.#guard = guard;
   }
 
-  start(variables: ProgramVariables): Result<Promise<number>, ProgramFailure> {
+  start(variables: Variables): Result<Promise<number>, ProgramFailure> {
     const { command: [name = "", ...args], env, mark } = this.#options;
     try {
       const options = {
         args,
         clearEnv: true,
-        env: definedVariables({ ...env, ...variables, ...mark && { [MARK_VARIABLE]: mark } }),
+        env: { ...env, ...variables, ...mark && { [MARK_VARIABLE]: mark } },
         detached: mark === undefined,
       };
       const child = this.#child = new Deno.Command(name, { ...options, stdin: "inherit" }).spawn();
@@ -332,6 +334,7 @@ class Program implements GuardedProgram {
     clearInterval(this.#searching);
     clearTimeout(this.#looking);
     if (this.#processes !== undefined) {
+      if (this.#status?.success && !this.#options.stopsChildren) await this.#letChildrenFinish();
       this.#deadline = new Countdown(Math.min(this.#deadline.leftMs, this.#options.graceMs));
       this.#tellGuard(true);
       if (this.#options.stopsChildren) await this.#stopInOrder();
@@ -343,6 +346,14 @@ class Program implements GuardedProgram {
     await Promise.all([this.#options.witness?.close(), this.#options.groupWitness?.close()]);
     this.#isGuarded = false;
     await this.#guard.release();
+  }
+
+  /** A shell does not wait for a filter such as `tee >(gzip > FILE)`, which is still writing. */
+  async #letChildrenFinish(): Promise<void> {
+    const waiting = new Countdown(Math.min(this.#deadline.leftMs, FINISH_MS));
+    while (waiting.leftMs > 0 && (await this.#processes?.signal(0))?.receivedBy.length) {
+      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    }
   }
 
   /** Sends SIGTERM to the main process, and then to the others as they become due. */
@@ -443,11 +454,6 @@ class Countdown {
       Math.min(this.#endsAtMs - performance.now(), this.#endsAtWallMs - Date.now()),
     );
   }
-}
-
-export function definedVariables(variables: ProgramVariables): Variables {
-  const defined = Object.entries(variables).filter(([, value]) => value !== undefined);
-  return Object.fromEntries(defined) as Variables;
 }
 
 export function programFailureOf(error: unknown): ProgramFailure {

@@ -8,7 +8,7 @@ import {
   type ProgramRunOptions,
   type Result,
 } from "../../base/mod.ts";
-import { definedVariables, programFailureOf } from "./guarded_program.ts";
+import { programFailureOf } from "./guarded_program.ts";
 import { envBeforeLauncher } from "./launcher.ts";
 import { ProcessTree } from "./process_family.ts";
 
@@ -37,12 +37,12 @@ function isMissing(name: string, path: string | undefined): boolean {
 
 async function runProgram(
   [name = "", ...args]: readonly string[],
-  { variables, input, signal, graceMs }: ProgramRunOptions,
+  { variables: env, input, signal, graceMs }: ProgramRunOptions,
 ): Promise<Result<number, ProgramFailure>> {
   const hasGroups = Deno.build.os !== "windows";
   let child: Deno.ChildProcess;
   try {
-    const options = { args, clearEnv: true, env: definedVariables(variables), detached: hasGroups };
+    const options = { args, clearEnv: true, env, detached: hasGroups };
     child = new Deno.Command(name, { ...options, stdin: "piped" }).spawn();
   } catch (error) {
     return err(programFailureOf(error));

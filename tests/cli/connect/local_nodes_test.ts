@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { type Disk, DiskError, ok, utf8 } from "../../../src/base/mod.ts";
 import { resolveConnectionSettings } from "../../../src/cli/connect/connect.ts";
 import { connectionWords, withImpliedFlags } from "../../../src/cli/io/connection_flags.ts";
+import { variableWithFlags } from "../../../src/cli/connect/inherited_flags.ts";
 import type { Context } from "../../../src/cli/mod.ts";
 import { encodeRegistry } from "../../../src/members/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
@@ -156,8 +157,18 @@ Deno.test("a token in a variable is neither used beside --cert, nor dropped for 
 Deno.test("no profile becomes the current one while a variable names another cluster", async () => {
   const use = (env: Texts) => said({ files: PROFILE, env }, "profile", "use", "far");
   assert.match(await use({ KEVA_ENDPOINTS: "https://near:1" }), /KEVA_ENDPOINTS wins/);
+  const elsewhere = { files: PROFILE, env: { KEVA_ENDPOINTS: "https://near:1" } };
+  assert.match(await said(elsewhere, "profile", "get", "token"), /KEVA_ENDPOINTS wins/);
   assert.match(await use({ KEVA_PROFILE: "near" }), /KEVA_PROFILE wins/);
   assert.match(await use({ KEVA_ENDPOINTS: "https://far:1" }), /^The current profile is far/);
+});
+
+Deno.test("a keva in a program does not follow a change of the current profile", async () => {
+  const env = variableWithFlags(world(setUp({ files: PROFILE }).options).context, {});
+  assert.match(await asked({ files: PROFILE, env }), / of-ann$/);
+  const files = { ...PROFILE, [`${FOLDER}/current`]: "near\n" };
+  assert.match(await asked({ files, env }), /was far when this program started/);
+  assert.match(await asked({ files, env }, "status", "--profile", "far"), / of-ann$/);
 });
 
 Deno.test("an undo names the profile of a variable, with the token that went with it", () => {
