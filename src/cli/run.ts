@@ -10,6 +10,7 @@ import {
   printableText,
   usageError,
 } from "../base/mod.ts";
+import { inheritFlags } from "./connect/inherited_flags.ts";
 import type { Context } from "./context.ts";
 import { describeError, formatUsageError, QuietExit, withoutPrivateKeys } from "./error.ts";
 import { ALIASES } from "./io/aliases.ts";
@@ -285,7 +286,8 @@ export async function buildCommandLineParser(context: Context, name = "help"): P
     .description("A distributed key-value store: linearizable, durable, one binary.")
     .version(context.version, "-V, --version", "print the version")
     .usage("COMMAND [options]")
-    .addHelpText("after", EPILOGUE);
+    .addHelpText("after", EPILOGUE)
+    .hook("preAction", (_, command) => inheritFlags(context, command));
   const isKnown = Object.hasOwn(COMMANDS, name);
   if (!isKnown && name !== "help" && !name.startsWith("-")) throw unknownCommand(context.args);
   const isAlone = isKnown && name !== "shell";

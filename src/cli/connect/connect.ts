@@ -30,7 +30,6 @@ import {
   tokenFromFlagsOrEnv,
 } from "./credentials.ts";
 import { FollowedProfile } from "./followed_profile.ts";
-import { withInheritedFlags } from "./inherited_flags.ts";
 import {
   isCertificateSubset,
   isExposedUrl,
@@ -186,10 +185,9 @@ export function envWithoutOverridden(
 /** Chooses endpoints and credentials; see "Which nodes a command uses" in docs/command_line.md. */
 export async function resolveConnectionSettings(
   outer: Context,
-  given: ConnectOptions,
+  options: ConnectOptions,
   first?: string,
 ): Promise<ClusterConnectionSettings> {
-  const options = withInheritedFlags(outer, given);
   const context = { ...outer, env: envWithoutOverridden(outer, options) };
   const target = await chooseUnlessEmpty(context, options, first);
   const { isGiven, endpoints } = target;

@@ -4,93 +4,119 @@
  * own, so the variables that a program reads itself stay as they are.
  */
 
+import type { CommandUnknownOpts } from "@commander-js/extra-typings";
 import { hex, ignoreDiskError, usageError, utf8 } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { Profiles } from "./profiles.ts";
 
 const VARIABLE = "KEVA_INHERITED_FLAGS";
 
-/** A group is inherited unless the script has chosen by one of its flags, or changed a variable. */
-const GROUPS = [
-  {
-    flags: ["endpoints", "profile", "workingDirectory"],
-    variables: ["KEVA_ENDPOINTS", "KEVA_PROFILE", "KEVA_CONFIG_FILE", "KEVA_WORKING_DIRECTORY"],
-  },
-  { flags: ["cacert"], variables: ["KEVA_CACERT"] },
-  {
-    flags: ["token", "tokenFile", "cert", "key"],
-    variables: ["KEVA_TOKEN", "KEVA_TOKEN_FILE", "KEVA_CERT"],
-  },
-] as const;
+/** Flags with their variables. A group is inherited as a whole, unless the script has chosen. */
+const CLUSTER = {
+  endpoints: "KEVA_ENDPOINTS",
+  profile: "KEVA_PROFILE",
+  workingDirectory: "KEVA_WORKING_DIRECTORY",
+  configFile: "KEVA_CONFIG_FILE",
+};
+const TRUST = { cacert: "KEVA_CACERT" };
+const IDENTITY = {
+  token: "KEVA_TOKEN",
+  tokenFile: "KEVA_TOKEN_FILE",
+  cert: "KEVA_CERT",
+  key: "KEVA_KEY",
+};
 
-type Group = typeof GROUPS[number];
-export type InheritedFlags = { readonly [name in Group["flags"][number]]?: string | undefined };
+type Group = Readonly<Record<string, string>>;
+type Name = keyof (typeof CLUSTER & typeof TRUST & typeof IDENTITY);
+export type InheritedFlags = { readonly [name in Name]?: string | undefined };
+
 type Handed = {
   readonly flags: InheritedFlags;
+  /** Of the variables of each group, by which a script's changes are noticed. */
   readonly hashes: readonly string[];
   /** The current profile at the start, if nothing has named a cluster. */
   readonly current?: string | undefined;
 };
 
-/**
- * The variable for a program, to be made when the command starts. It has no secret: `--token` is left
- * empty, and variables are hashed.
- */
+/** The variable for a program, to be made when the command starts. It contains no secret. */
 export function variableWithFlags(context: Context, given: InheritedFlags): Record<string, string> {
-  const all = withInheritedFlags(context, given);
-  // The program may change its directory. Links stay, because a renewal may replace their targets.
-  const here = ignoreDiskError(() => context.ports.disk.resolve?.(".").path);
-  const flags = GROUPS.flatMap(({ flags }) => flags).flatMap((name) => {
-    const value = all[name];
-    if (value === undefined) return [];
-    if (name === "token") return [[name, ""]];
-    const isPath = name !== "endpoints" && name !== "profile";
-    return [[name, isPath && here && !/^([a-z]:)?[\\/]/i.test(value) ? `${here}/${value}` : value]];
-  });
-  const hashes = GROUPS.map((group) => hashOf(context, group));
-  const current = impliedProfile(context, all);
-  if (flags.length === 0 && current === undefined && !(VARIABLE in context.env)) return {};
-  return { [VARIABLE]: JSON.stringify({ flags: Object.fromEntries(flags), hashes, current }) };
+  const flags = {
+    ...flagsOf(context, given, { ...CLUSTER, ...TRUST, ...IDENTITY }),
+    ...given.token !== undefined && { token: "" },
+  };
+  const current = impliedProfile(context, given);
+  if (Object.keys(flags).length === 0 && !current && !(VARIABLE in context.env)) return {};
+  const hashes = [CLUSTER, TRUST, IDENTITY].map((group) => hashOf(context, group));
+  return { [VARIABLE]: JSON.stringify({ flags, hashes, current } satisfies Handed) };
 }
 
-export function withInheritedFlags<T extends InheritedFlags>(context: Context, given: T): T {
+/** Sets the options of a command that connects, as if the inherited flags had been typed. */
+export function inheritFlags(context: Context, command: CommandUnknownOpts): void {
   const text = context.env[VARIABLE];
-  if (text === undefined) return given;
-  const handed = parse(text);
-  const all = { ...given };
-  for (const [at, group] of GROUPS.entries()) {
-    const hasChosen = group.flags.some((name) => given[name] !== undefined) ||
-      handed.hashes[at] !== hashOf(context, group);
-    // The CA and the credentials belong to the cluster.
-    if (hasChosen && at === 0) return given;
-    if (hasChosen) continue;
-    for (const name of group.flags) Object.assign(all, { [name]: handed.flags[name] });
+  if (text === undefined) return;
+  const names = command.options.map((option) => option.attributeName());
+  const usesProfile = command.parent?.name() === "profile" && names.includes("profile");
+  if (!usesProfile && !(names.includes("profile") && names.includes("tokenFile"))) return;
+  for (const [name, value] of Object.entries(inherited(context, command.opts(), parse(text)))) {
+    if (!names.includes(name)) continue;
+    if (name === "token" && value === "") throw usageError(TOKEN_NOT_HANDED);
+    command.setOptionValue(name, value);
   }
-  const current = handed.current && impliedProfile(context, all);
-  if (current !== handed.current) {
+}
+
+const TOKEN_NOT_HANDED = "the keva that started this program has --token, which it does not hand " +
+  "on; give it --token-file instead";
+
+function inherited(context: Context, given: InheritedFlags, handed: Handed): InheritedFlags {
+  const [named, before] = [given, handed.flags].map((one) => flagsOf(context, one, CLUSTER));
+  const isOther = Object.entries(named ?? {}).some(([name, value]) => before?.[name] !== value);
+  // The CA and the credentials belong to the cluster.
+  if (isOther || handed.hashes[0] !== hashOf(context, CLUSTER)) return {};
+  if (handed.current !== undefined && handed.current !== impliedProfile(context, given)) {
     throw usageError(
       `the current profile was ${handed.current} when this program started, and has changed; ` +
         "choose with --profile",
     );
   }
-  if (all.token !== "") return all;
-  throw usageError(
-    "the keva that started this program has --token, which it does not hand on; give it " +
-      "--token-file instead",
+  const others = [TRUST, IDENTITY].map((group, at) => {
+    if (Object.keys(flagsOf(context, given, group)).length > 0) return {};
+    if (handed.hashes[at + 1] === hashOf(context, group)) {
+      return flagsOf(context, handed.flags, group);
+    }
+    // The script's own variables become flags, or an inherited --profile would override them.
+    const own = Object.entries(group).map(([name, variable]) => [name, context.env[variable]]);
+    return flagsOf(context, Object.fromEntries(own), group);
+  });
+  return Object.assign({}, before, ...others);
+}
+
+/** The given flags of a group. Paths become absolute, because a script may change its directory. */
+function flagsOf(context: Context, given: InheritedFlags, group: Group): Record<string, string> {
+  // Links stay, because a renewal may replace their targets.
+  const here = ignoreDiskError(() => context.ports.disk.resolve?.(".").path);
+  return Object.fromEntries(
+    Object.keys(group).flatMap((name) => {
+      const value = given[name as Name];
+      if (value === undefined) return [];
+      const isText = ["endpoints", "profile", "token"].includes(name);
+      const isKept = isText || here === undefined || /^([a-z]:)?[\\/]/i.test(value);
+      return [[name, isKept ? value : `${here}/${value}`]];
+    }),
   );
 }
 
 /** The current profile, unless a flag or variable names the cluster. */
 function impliedProfile(context: Context, given: InheritedFlags): string | undefined {
-  const isNamed = GROUPS[0].flags.some((name) => given[name] !== undefined) ||
-    GROUPS[0].variables.some((name) => name in context.env);
+  const isNamed = Object.entries(CLUSTER)
+    .some(([name, variable]) => given[name as Name] !== undefined || variable in context.env);
   return isNamed || context.configDirectory === undefined
     ? undefined
     : new Profiles(context).current;
 }
 
-function hashOf({ env, emptyVariables, ports }: Context, { variables }: Group): string {
-  const values = variables.map((name) => emptyVariables?.includes(name) ? "" : env[name] ?? null);
+function hashOf({ env, emptyVariables, ports }: Context, group: Group): string {
+  const values = Object.values(group)
+    .map((name) => emptyVariables?.includes(name) ? "" : env[name] ?? null);
   return hex(ports.hash.sha256(utf8(JSON.stringify(values))));
 }
 

@@ -171,6 +171,18 @@ Deno.test("a keva in a program does not follow a change of the current profile",
   assert.match(await asked({ files, env }, "status", "--profile", "far"), / of-ann$/);
 });
 
+Deno.test("inherited flags reach every command, and yield only to what a script has chosen", async () => {
+  const files = { ...PROFILE, [`${FOLDER}/current`]: "near\n", "/ro": "narrow", "/own": "its-own" };
+  const outer = world(setUp({ files }).options).context;
+  const env = variableWithFlags(outer, { profile: "far", tokenFile: "/ro" });
+  for (const flags of [[], ["--profile", "far"]]) {
+    assert.equal(await asked({ files, env }, "status", ...flags), "https://far:1 narrow");
+  }
+  assert.match(await asked({ files, env: { ...env, KEVA_TOKEN_FILE: "/own" } }), /far:1 its-own/);
+  assert.equal(await asked({ files, env }, "status", "-e", "e:1"), "http://e:1 -");
+  assert.equal(await said({ files, env }, "profile", "get", "token"), "of-ann\n");
+});
+
 Deno.test("an undo names the profile of a variable, with the token that went with it", () => {
   const { context } = world({ env: { KEVA_PROFILE: "far", KEVA_TOKEN_FILE: "own.token" } });
   const flags = connectionWords(withImpliedFlags(context, {}));

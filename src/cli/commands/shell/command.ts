@@ -10,7 +10,6 @@ import { ShellHistory } from "./history.ts";
 import { followMembers } from "./members.ts";
 import { splitWords } from "./words.ts";
 import { envWithoutOverridden } from "../../connect/connect.ts";
-import { withInheritedFlags } from "../../connect/inherited_flags.ts";
 
 const EPILOGUE = `
 Each line is a command without "keva", with quotes and backslashes as in other shells. The options
@@ -60,10 +59,10 @@ type RunLine = (words: readonly string[]) => Promise<number>;
 
 /** Turns the shell's options into `KEVA_…` variables, so that they apply to every command. */
 function environment(context: Context, command: Command): Readonly<Record<string, string>> {
-  const flags: Record<string, unknown> = withInheritedFlags(context, command.opts());
-  const env = envWithoutOverridden(context, flags);
+  const env = envWithoutOverridden(context, command.opts());
   for (const option of command.options) {
-    const value = flags[option.attributeName()];
+    const name = option.attributeName();
+    const value: unknown = command.getOptionValue(name as never);
     if (typeof value !== "string") continue;
     env[`--${option.name()}`] = value;
     env[`KEVA_${option.name().replaceAll("-", "_").toUpperCase()}`] = value;
