@@ -70,9 +70,14 @@ const TOKEN_NOT_HANDED = "the keva that started this program has --token, which 
 function inherited(context: Context, given: InheritedFlags, handed: Handed): InheritedFlags {
   const [named, before] = [given, handed.flags].map((one) => flagsOf(context, one, CLUSTER));
   const isOther = Object.entries(named ?? {}).some(([name, value]) => before?.[name] !== value);
-  // The CA and the credentials belong to the cluster.
-  if (isOther || handed.hashes[0] !== hashOf(context, CLUSTER)) return {};
-  if (handed.current !== undefined && handed.current !== impliedProfile(context, given)) {
+  const hasChosen = isOther || handed.hashes[0] !== hashOf(context, CLUSTER);
+  // Endpoints bring no credentials of their own, so the chosen ones go on, as those of variables do.
+  const hasEndpoints = (given.endpoints ?? context.env["KEVA_ENDPOINTS"]) !== undefined &&
+    (given.profile ?? given.workingDirectory) === undefined;
+  if (hasChosen && !hasEndpoints) return {};
+  if (
+    !hasChosen && handed.current !== undefined && handed.current !== impliedProfile(context, given)
+  ) {
     throw usageError(
       `the current profile was ${handed.current} when this program started, and has changed; ` +
         "choose with --profile",
@@ -87,7 +92,7 @@ function inherited(context: Context, given: InheritedFlags, handed: Handed): Inh
     const own = Object.entries(group).map(([name, variable]) => [name, context.env[variable]]);
     return flagsOf(context, Object.fromEntries(own), group);
   });
-  return Object.assign({}, before, ...others);
+  return Object.assign({}, hasChosen ? {} : before, ...others);
 }
 
 /** The given flags of a group. Paths become absolute, because a script may change its directory. */

@@ -179,7 +179,7 @@ Deno.test("inherited flags reach every command, and yield only to what a script 
     assert.equal(await asked({ files, env }, "status", ...flags), "https://far:1 narrow");
   }
   assert.match(await asked({ files, env: { ...env, KEVA_TOKEN_FILE: "/own" } }), /far:1 its-own/);
-  assert.equal(await asked({ files, env }, "status", "-e", "e:1"), "http://e:1 -");
+  assert.equal(await asked({ files, env }, "status", "-e", "https://e:1"), "https://e:1 narrow");
   assert.equal(await said({ files, env }, "profile", "get", "token"), "of-ann\n");
 });
 
