@@ -51,7 +51,8 @@ export function keepRevocations(restored: Restored, later: LaterState): string[]
   const isEnforcedLater = !ENFORCEMENT.get(records) && ENFORCEMENT.get(later.records) === true;
   const isClosedLater = isOpenIfEmpty && !allowsEverything(later.records);
   // In an open cluster, the rules that came later have taken away all that they do not grant.
-  const takesAllRules = isEnforcedLater || (isClosedLater && !hadRules);
+  const endsOpenness = isClosedLater && !hadRules;
+  const takesAllRules = isEnforcedLater || endsOpenness;
   const holders = holdersIn(records);
   const notes = [
     ...endCredentials(records, later),
@@ -59,8 +60,8 @@ export function keepRevocations(restored: Restored, later: LaterState): string[]
   ];
   const ended = holders.difference(holdersIn(records));
   notes.push(...narrowRules(restored, later, { takesAllRules, ended }));
-  if (takesAllRules && RULES.all(later.records).some(({ rule }) => isUpgradeRule(rule))) {
-    notes.push(...keepFullAccess(restored));
+  if (endsOpenness && RULES.all(later.records).some(({ rule }) => isUpgradeRule(rule))) {
+    notes.push(...keepFullAccess(restored, holders.difference(ended)));
   }
   if (level >= IDENTITY_FORMAT_LEVEL) endNames(records, later);
   if (takeNewer(records, later.records.record("setting", AUTHORITY.name), "replace")) {
@@ -89,8 +90,8 @@ function addRule({ records, hash }: Restored, text: string): void {
 }
 
 /** Grants what the rule of an upgrade did, in rules that lower format levels can hold. */
-function keepFullAccess(restored: Restored): string[] {
-  const names = [...holdersIn(restored.records)].filter((name) => parseCallerName(name).ok);
+function keepFullAccess(restored: Restored, holders: ReadonlySet<string>): string[] {
+  const names = [...holders].filter((name) => parseCallerName(name).ok);
   if (names.length === 0) return [];
   for (const action of ["read", "write", "watch", "admin"]) {
     addRule(restored, `p, ${FULL_ACCESS}, *, ${action}`);

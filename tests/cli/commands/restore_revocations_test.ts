@@ -331,6 +331,14 @@ Deno.test("an empty policy of before an upgrade stays open only while the rule f
   assert.deepEqual((await restore(disk, BACKUPS, "--at", at)).rules, [READ]);
 });
 
+Deno.test("a name from after an upgrade gets no full access by a restore", async () => {
+  const { disk, change } = await started();
+  await change([rule(ruleText(UPGRADE_RULE))]);
+  const at = await change([token("narrow")]);
+  await change([token("root", { isUser: true }), ENFORCEMENT.set(true)]);
+  assert.deepEqual((await restore(disk, BACKUPS, "--at", at)).rules, [ruleText(UPGRADE_RULE)]);
+});
+
 Deno.test("init --from keeps the rule of an upgrade, so that no application is locked out", async () => {
   const { disk, change } = await started();
   await change([token("app")]);
