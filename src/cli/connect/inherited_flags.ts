@@ -9,7 +9,7 @@ import { hex, ignoreDiskError, usageError, utf8 } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { Profiles } from "./profiles.ts";
 
-const VARIABLE = "KEVA_INHERITED_FLAGS";
+export const FLAGS_VARIABLE = "KEVA_INHERITED_FLAGS";
 
 /** Flags with their variables. A group is inherited as a whole, unless the script has chosen. */
 const CLUSTER = {
@@ -42,25 +42,34 @@ type Handed = {
 export function variableWithFlags(context: Context, given: InheritedFlags): Record<string, string> {
   const flags = {
     ...flagsOf(context, given, { ...CLUSTER, ...TRUST, ...IDENTITY }),
-    ...given.token !== undefined && { token: "" },
+    // In place of a token stands the name of the variable that has it, if one does.
+    ...given.token !== undefined &&
+      { token: given.token === context.env[IDENTITY.token] ? IDENTITY.token : "" },
   };
   const current = impliedProfile(context, given);
-  if (Object.keys(flags).length === 0 && !current && !(VARIABLE in context.env)) return {};
+  if (Object.keys(flags).length === 0 && !current && !(FLAGS_VARIABLE in context.env)) return {};
   const hashes = [CLUSTER, TRUST, IDENTITY].map((group) => hashOf(context, group));
-  return { [VARIABLE]: JSON.stringify({ flags, hashes, current } satisfies Handed) };
+  return { [FLAGS_VARIABLE]: JSON.stringify({ flags, hashes, current } satisfies Handed) };
 }
 
 /** Sets the options of a command that connects, as if the inherited flags had been typed. */
 export function inheritFlags(context: Context, command: CommandUnknownOpts): void {
-  const text = context.env[VARIABLE];
+  const text = context.env[FLAGS_VARIABLE];
   if (text === undefined) return;
   const names = command.options.map((option) => option.attributeName());
   const usesProfile = command.parent?.name() === "profile" && names.includes("profile");
   if (!usesProfile && !(names.includes("profile") && names.includes("tokenFile"))) return;
-  for (const [name, value] of Object.entries(inherited(context, command.opts(), parse(text)))) {
+  const flags = inherited(context, command.opts(), parse(text));
+  if (usesProfile && !flags.profile && (flags.endpoints ?? flags.workingDirectory)) {
+    throw usageError("the keva that started this program uses no profile; choose with --profile");
+  }
+  for (const [name, value] of Object.entries(flags)) {
     if (!names.includes(name)) continue;
     if (name === "token" && value === "") throw usageError(TOKEN_NOT_HANDED);
-    command.setOptionValue(name, value);
+    command.setOptionValue(
+      name,
+      name === "token" && value === IDENTITY.token ? context.env[value] : value,
+    );
   }
 }
 
@@ -70,14 +79,11 @@ const TOKEN_NOT_HANDED = "the keva that started this program has --token, which 
 function inherited(context: Context, given: InheritedFlags, handed: Handed): InheritedFlags {
   const [named, before] = [given, handed.flags].map((one) => flagsOf(context, one, CLUSTER));
   const isOther = Object.entries(named ?? {}).some(([name, value]) => before?.[name] !== value);
-  const hasChosen = isOther || handed.hashes[0] !== hashOf(context, CLUSTER);
-  // Endpoints bring no credentials of their own, so the chosen ones go on, as those of variables do.
-  const hasEndpoints = (given.endpoints ?? context.env["KEVA_ENDPOINTS"]) !== undefined &&
-    (given.profile ?? given.workingDirectory) === undefined;
-  if (hasChosen && !hasEndpoints) return {};
-  if (
-    !hasChosen && handed.current !== undefined && handed.current !== impliedProfile(context, given)
-  ) {
+  if (isOther || handed.hashes[0] !== hashOf(context, CLUSTER)) {
+    checkOwnIdentity(context, given, handed);
+    return {};
+  }
+  if (handed.current !== undefined && handed.current !== impliedProfile(context, given)) {
     throw usageError(
       `the current profile was ${handed.current} when this program started, and has changed; ` +
         "choose with --profile",
@@ -92,7 +98,24 @@ function inherited(context: Context, given: InheritedFlags, handed: Handed): Inh
     const own = Object.entries(group).map(([name, variable]) => [name, context.env[variable]]);
     return flagsOf(context, Object.fromEntries(own), group);
   });
-  return Object.assign({}, hasChosen ? {} : before, ...others);
+  return Object.assign({}, before, ...others);
+}
+
+/** Other endpoints must not get the inherited token, nor the profile's stronger one in its place. */
+function checkOwnIdentity(context: Context, given: InheritedFlags, { flags }: Handed): void {
+  const hasEndpoints = (given.endpoints ?? context.env[CLUSTER.endpoints]) !== undefined &&
+    (given.profile ?? given.workingDirectory) === undefined;
+  if (!hasEndpoints || isChosen(context, given, IDENTITY)) return;
+  if (Object.keys(flagsOf(context, flags, IDENTITY)).length === 0) return;
+  throw usageError(
+    "other endpoints do not get the credentials of the keva that started this program; give " +
+      `--token-file or --profile, or unset ${FLAGS_VARIABLE} to use the defaults`,
+  );
+}
+
+function isChosen({ env }: Context, given: InheritedFlags, group: Group): boolean {
+  return Object.entries(group)
+    .some(([name, variable]) => given[name as Name] !== undefined || variable in env);
 }
 
 /** The given flags of a group. Paths become absolute, because a script may change its directory. */
@@ -112,9 +135,7 @@ function flagsOf(context: Context, given: InheritedFlags, group: Group): Record<
 
 /** The current profile, unless a flag or variable names the cluster. */
 function impliedProfile(context: Context, given: InheritedFlags): string | undefined {
-  const isNamed = Object.entries(CLUSTER)
-    .some(([name, variable]) => given[name as Name] !== undefined || variable in context.env);
-  return isNamed || context.configDirectory === undefined
+  return isChosen(context, given, CLUSTER) || context.configDirectory === undefined
     ? undefined
     : new Profiles(context).current;
 }
@@ -130,6 +151,6 @@ function parse(text: string): Handed {
     const { flags, hashes, current } = JSON.parse(text);
     return { flags: { ...flags }, hashes: [...hashes], current };
   } catch {
-    throw usageError(`${VARIABLE} is not as keva writes it; unset it`);
+    throw usageError(`${FLAGS_VARIABLE} is not as keva writes it; unset it`);
   }
 }

@@ -179,8 +179,26 @@ Deno.test("inherited flags reach every command, and yield only to what a script 
     assert.equal(await asked({ files, env }, "status", ...flags), "https://far:1 narrow");
   }
   assert.match(await asked({ files, env: { ...env, KEVA_TOKEN_FILE: "/own" } }), /far:1 its-own/);
-  assert.equal(await asked({ files, env }, "status", "-e", "https://e:1"), "https://e:1 narrow");
+  assert.match(
+    await asked({ files, env }, "status", "-e", "https://e:1"),
+    /do not get the credentials/,
+  );
   assert.equal(await said({ files, env }, "profile", "get", "token"), "of-ann\n");
+});
+
+Deno.test("what a script has chosen holds in its shell, and in a program that it starts", async () => {
+  const outer = (env: Texts, flags: object) =>
+    variableWithFlags(world(setUp({ files: PROFILE, env }).options).context, flags);
+  const named = { KEVA_PROFILE: "far" };
+  const env = { ...named, ...outer(named, { profile: "near" }) };
+  const shell = { files: PROFILE, env, stdin: utf8("status\n") };
+  assert.equal(await asked(shell, "shell", "--profile", "far"), "https://far:1 of-ann");
+
+  const own = { KEVA_TOKEN: "its-own" };
+  const below = { ...own, ...outer(own, { profile: "far", token: "its-own" }) };
+  assert.equal(await asked({ files: PROFILE, env: below }), "https://far:1 its-own");
+  const elsewhere = { files: PROFILE, env: outer({}, { endpoints: "e:1" }) };
+  assert.match(await said(elsewhere, "profile", "env"), /uses no profile/);
 });
 
 Deno.test("an undo names the profile of a variable, with the token that went with it", () => {

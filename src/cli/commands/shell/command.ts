@@ -3,6 +3,7 @@
 import type { Command } from "@commander-js/extra-typings";
 import { CommandError, EXIT_USAGE, ok, type Result, usageError } from "../../../base/mod.ts";
 import { analyzeCursorPosition } from "../../completion/cursor_context.ts";
+import { FLAGS_VARIABLE } from "../../connect/inherited_flags.ts";
 import type { Context } from "../../context.ts";
 import { readLines } from "../../io/lines.ts";
 import { clientCommand } from "../../io/options.ts";
@@ -59,7 +60,8 @@ type RunLine = (words: readonly string[]) => Promise<number>;
 
 /** Turns the shell's options into `KEVA_…` variables, so that they apply to every command. */
 function environment(context: Context, command: Command): Readonly<Record<string, string>> {
-  const env = envWithoutOverridden(context, command.opts());
+  // The shell has inherited those flags already, and its own must win.
+  const { [FLAGS_VARIABLE]: _, ...env } = envWithoutOverridden(context, command.opts());
   for (const option of command.options) {
     const name = option.attributeName();
     const value: unknown = command.getOptionValue(name as never);
