@@ -372,6 +372,8 @@ export class KevaClient {
     options = checked(withKeys(options, arguments[1]), known.REVERT);
     checkPrefixGiven(options.key ?? options.prefix, options.all);
     if ((options.since ?? null) === null) throw undefinedOption("since");
+    // It would undo all later writes too.
+    if ("until" in options && (options.until ?? null) === null) throw undefinedOption("until");
     const resolve = async (at: Moment | undefined) =>
       typeof at === "number" ? at : await this.revision({ ...options, at });
     const [since, until] = [await resolve(options.since), await resolve(options.until)];

@@ -76,6 +76,8 @@ Deno.test("an empty or missing prefix destroys nothing, unless all is set", asyn
     await assertRefused((keva) => keva.txn({ then: steps }), /is undefined/);
     await assertRefused((keva) => keva.txn({ else: steps }), /is undefined/);
   }
+  const open = { prefix: "a/", since: 1, until: undefined };
+  await assertRefused((keva) => keva.revert(open), /until is undefined/);
   const put = { op: "put", key: "k", value: "v" };
   await assertRefused(
     (keva) => keva.txn({ then: [{ ...put, ifRevision: undefined }] }),

@@ -179,7 +179,7 @@ async function readValue(
   if (isBlank(value)) {
     const name = file === undefined || file === "-" ? "standard input" : file;
     throw usageError(
-      `there is no value, because ${name} is empty; to store an empty value, give "" as VALUE`,
+      `there is no value, because ${name} is empty; to store an empty value, give "" as VALUE, and --empty`,
     );
   }
   return { value, contentType: "application/octet-stream" };
