@@ -120,7 +120,7 @@ function warnOfWait({ message }: Error): void {
 function credentialsInVariables(options: ConnectOptions): Partial<KevaClientOptions> {
   if (options.credentials !== undefined) return {};
   const token = variable("KEVA_TOKEN");
-  // That includes a certificate, which a node would ignore beside the token of a variable.
+  // A certificate counts too, because a node ignores it if the request also has a token.
   const hasOwn = CREDENTIALS.some((name) => options[name] !== undefined);
   if (!hasOwn && token && variable("KEVA_TOKEN_FILE")) {
     throw invalidArgument("KEVA_TOKEN and KEVA_TOKEN_FILE are both set", "Unset one of them.");

@@ -85,7 +85,8 @@ export async function revocationsAfter(
 ): Promise<KeptRevocations | undefined> {
   const places: Neighbours[] = [];
   for (const location of locationsOf(context, request.argument)) {
-    places.push(...[await neighboursOf(context, request, location) ?? []].flat());
+    const neighbours = await neighboursOf(context, request, location);
+    if (neighbours !== undefined) places.push(neighbours);
   }
   if (places.length === 0) return undefined;
   const content = request.content ?? await checkBackupFrom(context, request);
@@ -169,7 +170,7 @@ async function clustersOfUnnamed(
     if (!end.ok || end.value.mayBePipe) continue;
     const source = unpack({ path: pathInStore(store, file), chunks: store.read(file) });
     const read = await readBackup(source, ({ head }) => Promise.resolve(ok(head)), hash);
-    // Nothing tells that a sound file which cannot be read is not a later backup of this cluster.
+    // Any other unreadable file may be a later backup of this cluster, so it stops the restore.
     if (!read.ok && read.error.isDamaged) continue;
     const { cluster, ref } = known(read);
     const revision = ref.position.index;

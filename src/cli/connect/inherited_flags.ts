@@ -32,7 +32,7 @@ export type InheritedFlags = { readonly [name in Name]?: string | undefined };
 
 type Handed = {
   readonly flags: InheritedFlags;
-  /** Of the variables of each group, by which a script's changes are noticed. */
+  /** A hash of each group's variables, which shows whether the script has changed them. */
   readonly hashes: readonly string[];
   /** The current profile at the start, if nothing has named a cluster. */
   readonly current?: string | undefined;
@@ -42,7 +42,7 @@ type Handed = {
 export function variableWithFlags(context: Context, given: InheritedFlags): Record<string, string> {
   const flags = {
     ...flagsOf(context, given, { ...CLUSTER, ...TRUST, ...IDENTITY }),
-    // In place of a token stands the name of the variable that has it, if one does.
+    // A token is never stored here: only the name of the variable that has it, or else nothing.
     ...given.token !== undefined &&
       { token: given.token === context.env[IDENTITY.token] ? IDENTITY.token : "" },
   };
@@ -77,8 +77,9 @@ const TOKEN_NOT_HANDED = "the keva that started this program has --token, which 
   "on; give it --token-file instead";
 
 function inherited(context: Context, given: InheritedFlags, handed: Handed): InheritedFlags {
-  const [named, before] = [given, handed.flags].map((one) => flagsOf(context, one, CLUSTER));
-  const isOther = Object.entries(named ?? {}).some(([name, value]) => before?.[name] !== value);
+  const before = flagsOf(context, handed.flags, CLUSTER);
+  const isOther = Object.entries(flagsOf(context, given, CLUSTER))
+    .some(([name, value]) => before[name] !== value);
   if (isOther || handed.hashes[0] !== hashOf(context, CLUSTER)) {
     checkOwnIdentity(context, given, handed);
     return {};
