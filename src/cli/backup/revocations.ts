@@ -60,7 +60,10 @@ export function keepRevocations(restored: Restored, later: LaterState): string[]
   ];
   const ended = holders.difference(holdersIn(records));
   notes.push(...narrowRules(restored, later, { takesAllRules, ended }));
-  if (endsOpenness && RULES.all(later.records).some(({ rule }) => isUpgradeRule(rule))) {
+  const wasOpen = isOpenIfEmpty && !hadRules;
+  if (
+    wasOpen && takesAllRules && RULES.all(later.records).some(({ rule }) => isUpgradeRule(rule))
+  ) {
     notes.push(...keepFullAccess(restored, holders.difference(ended)));
   }
   if (level >= IDENTITY_FORMAT_LEVEL) endNames(records, later);

@@ -321,6 +321,9 @@ Deno.test("an empty policy of before an upgrade stays open only while the rule f
   await change([NAMES.set({ name: "outside", since: ENDED })]);
   assert.ok((await restore(disk, BACKUPS, "--at", at)).rules.includes("g, app, role:full-access"));
   await change([NAMES.delete("outside")]);
+  await change([ENFORCEMENT.set(true)]);
+  assert.ok((await restore(disk, BACKUPS, "--at", at)).rules.includes("g, app, role:full-access"));
+  await change([ENFORCEMENT.delete()]);
   const denial = "p, app, secret/, read, deny";
   await change([rule(denial)]);
   const { rules } = await restore(disk, BACKUPS, "--at", at);
