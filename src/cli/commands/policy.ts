@@ -1,19 +1,13 @@
 /** `keva policy`: shows, changes and tests the rules of access control. */
 
 import { Argument, Command } from "@commander-js/extra-typings";
-import { parseRule, type Rule } from "../../access/mod.ts";
+import { parseRule } from "../../access/mod.ts";
 import { CommandError, latin1Bytes, printableText, usageError } from "../../base/mod.ts";
-import type {
-  KevaClient,
-  PolicyChange,
-  PolicyRule,
-  PolicyVerdict,
-  PolicyView,
-} from "../../client/mod.ts";
+import type { PolicyChange, PolicyRule, PolicyVerdict, PolicyView } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
-import { printNotice, reportUnconfirmedNodes } from "../io/messages.ts";
+import { reportUnconfirmedNodes } from "../io/messages.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 import { checkPrefixReach, rawPrefixOption } from "../io/prefix_reach.ts";
 import { table } from "../io/table.ts";
@@ -118,7 +112,6 @@ function addCommand(context: Context) {
       const keepAdmin = options.force !== true;
       const client = await connect(context, options);
       printChange(context, "added", await client.addPolicy(rule, { keepAdmin }));
-      if (parsed.ok) await noteUnknownName(context, client, parsed.value);
     });
 }
 
@@ -174,19 +167,6 @@ function testCommand(context: Context) {
       else if (verdict.allowed) context.stdout.write(`allowed: ${reason(verdict)}\n`);
       if (!verdict.allowed) throw new CommandError(`refused: ${reason(verdict)}`);
     });
-}
-
-/** A rule may come before its name. But one that denies goes unnoticed if the name is misspelled. */
-async function noteUnknownName(context: Context, client: KevaClient, rule: Rule): Promise<void> {
-  if (rule.kind === "role" || rule.effect === "allow" || rule.subject.startsWith("role:")) return;
-  const verdict = await client.testPolicy({ name: rule.subject, action: "inspect" }).catch(() =>
-    null
-  );
-  if (verdict?.credentials?.length !== 0) return;
-  printNotice(
-    context,
-    `the cluster has no credential of the name ${printableText(rule.subject)} yet`,
-  );
 }
 
 function printChange(context: Context, what: string, { rule, pending }: PolicyChange): void {

@@ -113,10 +113,12 @@ export function checkLimitsHold(
     return `The name ${name} has the permission "${ofName}" already, so prefixes would not limit ` +
       `the token; use another name, or see "keva token list ${name}".`;
   }
-  const ofRoles = isReadOnly ? may({ name: null, roles }, ["admin", "write"]) : undefined;
+  const ofRoles = may({ name: null, roles }, isReadOnly ? ["admin", "write"] : ["admin"]);
   return ofRoles === undefined
     ? null
-    : `One of the roles has the permission "${ofRoles}", so the token would not be read-only.`;
+    : `One of the roles has the permission "${ofRoles}", so ${
+      isReadOnly ? "the token would not be read-only" : "prefixes would not limit the token"
+    }; leave that role out.`;
 }
 
 export function rulesOfName(

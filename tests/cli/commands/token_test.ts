@@ -29,12 +29,12 @@ laptopTest(
   },
 );
 
-laptopTest("a rule that denies an unknown name is pointed out", async ({ cluster, laptop }) => {
+laptopTest("a rule that denies an unknown name is refused", async ({ cluster, laptop }) => {
   await laptop.logIn(cluster, "ann");
-  const said = async (name: string) =>
-    (await laptop.keva(["policy", "add", `p, ${name}, secret/, read, deny`])).stderr;
-  assert.match(await said("nan"), /no credential of the name nan yet/);
-  assert.equal(await said("ann"), "");
+  const deny = (name: string) => ["policy", "add", `p, ${name}, secret/, read, deny`];
+  assert.match(await laptop.fails(deny("nan")), /No credential or rule has the name nan/);
+  await laptop.ok(["policy", "add", "p, soon, *, read"]);
+  for (const name of ["ann", "soon", "role:new"]) await laptop.ok(deny(name));
 });
 
 laptopTest("keva token warns of a role without rules", async ({ cluster, laptop }) => {

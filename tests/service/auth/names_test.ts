@@ -191,6 +191,8 @@ Deno.test("a token is refused if it would not be as limited as it says", async (
   assert.match(errorOf(await tryToken("carl", { prefixes: ["docs/"] })).detail, /would not limit/);
   const readOnly = { prefixes: ["docs/"], readOnly: true, roles: ["admin"] };
   assert.match(errorOf(await tryToken("ann", readOnly)).detail, /would not be read-only/);
+  const admin = { prefixes: ["docs/"], roles: ["admin"] };
+  assert.match(errorOf(await tryToken("ann", admin)).detail, /would not limit/);
 });
 
 Deno.test("a new holder gets no answer that was stored for the former one", async () => {
