@@ -12,8 +12,8 @@ export type Names<T> = { readonly [Name in T extends unknown ? keyof T : never]:
 /** Marks checked options. A copy has it too, so one method can hand its options on to another. */
 const CHECKED = Symbol("checked");
 
-/** Without any option of such a group, a call reaches further, so they must not all be undefined. */
-const LIMITS = [["ifRevision"], ["job"], ["key", "prefix"]];
+/** Without any option of such a group, a call reaches further or its item stays, so they must not all be undefined. */
+const LIMITS = [["ifRevision"], ["job"], ["lease"], ["key", "prefix"]];
 
 /** Returns the options, or throws if there is an unknown one, or an undefined limit. */
 export function checked<T extends object>(options: T, known: NoInfer<Names<T>>): T {
@@ -45,6 +45,7 @@ export function undefinedOption(name: string): Error {
 
 const ADVICE: Record<string, string> = {
   ifRevision: "Give 0 for a key that must not exist, or leave it out for no condition.",
+  lease: "Give the id of the lease, or leave it out for an item that stays.",
   since: "Give the revision or time to go back to.",
 };
 

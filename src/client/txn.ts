@@ -13,7 +13,7 @@ import { undefinedOption } from "./options.ts";
 import { jsonText } from "./values.ts";
 
 export const TXN_ROUTE = "/v1/storage/txn";
-const LIMITS = ["prefix", "start", "end", "ifRevision"];
+const LIMITS = ["prefix", "start", "end", "ifRevision", "lease"];
 
 export function transactionToJson(transaction: Transaction): string {
   if ("checks" in transaction && transaction.checks === undefined) throw undefinedOption("checks");

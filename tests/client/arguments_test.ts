@@ -104,6 +104,9 @@ Deno.test("an undefined limit does not widen a call", async () => {
   const calls: ((keva: any) => unknown)[] = [
     (keva) => keva.put("k", "v", { ifRevision: undefined }),
     (keva) => keva.delete("k", { ifRevision: undefined }),
+    (keva) => keva.put("k", "v", { lease: undefined }),
+    (keva) => keva.putJson("k", 1, { lease: undefined }),
+    (keva) => keva.txn({ then: [{ op: "put", key: "k", value: "v", lease: undefined }] }),
     (keva) => keva.list(undefined),
     (keva) => keva.list({ prefix: undefined }),
     (keva) => keva.watch(undefined),
