@@ -15,6 +15,8 @@ import type { HostContext } from "../host/mod.ts";
 
 export type StandardInput = {
   readonly isTerminal: boolean;
+  /** The size of the whole file, if the input is one. */
+  fileBytes?(): number | undefined;
   /** The whole input, or null if it is longer than `sizeBytesMax`. */
   read(sizeBytesMax: number): Promise<Uint8Array | null>;
   /** The whole input in pieces, as they arrive. */
@@ -60,6 +62,10 @@ export type Context = HostContext & {
   readonly emptyVariables?: readonly string[];
   /** Functions that are awaited before the command exits, as to finish a profile update. */
   readonly finishing?: (() => Promise<void>)[];
+  /** Set by `keva shell`: its flags that name the cluster. `env` has them as variables too. */
+  readonly shellFlags?: {
+    readonly [name in "endpoints" | "profile" | "workingDirectory"]?: string | undefined;
+  };
   /** Set by `keva shell`: its client, which follows the members, if it has these endpoints. */
   readonly shellClientFor?: ((endpoints: readonly string[]) => KevaClient | undefined) | undefined;
   /** Reads a line from the terminal. Returns "" after Ctrl-C, and null at the end of the input. */

@@ -3,6 +3,7 @@
 import { CommandError, historyBytesOf, printedKey, usageError } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import { connect } from "../connect/connect.ts";
+import { connectAndName } from "../connect/named_cluster.ts";
 import type { Context } from "../context.ts";
 import { checkWritable, denialOf } from "../history/permission.ts";
 import { printUndo, writesAt } from "../history/undo_command.ts";
@@ -19,7 +20,6 @@ import {
 import { failIfPartial } from "../io/partial.ts";
 import { checkPrefixReach, isFolder, rawPrefixOption } from "../io/prefix_reach.ts";
 import { checkUndoFits, planUndo, type UndoPlan, type UndoScope } from "../history/undo_plan.ts";
-import { withImpliedFlags } from "../io/connection_flags.ts";
 
 const EPILOGUE = `
 Deleting a key that does not exist succeeds. With --prefix, all items are removed in one
@@ -59,15 +59,10 @@ export function deleteCommand(context: Context) {
       if (options.prefix) {
         const prefix = parsePrefix(text, options);
         checkPrefixReach(prefix, { ...options, all: options.all ?? options.dryRun });
-        const client = await connect(context, options);
+        const { client, flags } = await connectAndName(context, options);
         const plan = await planUndo(context, client);
         const scope = await checkUndo(context, client, { prefix, plan });
-        const target = {
-          prefix,
-          flags: withImpliedFlags(context, options),
-          asJob: plan.asJob,
-          scope,
-        };
+        const target = { prefix, flags, asJob: plan.asJob, scope };
         if (options.dryRun) {
           checkWritable(context, plan.permissions, { selections: [{ prefix }], dryRun: true });
           return await listKeys(context, client, { prefix, ...options.json && { json: true } });

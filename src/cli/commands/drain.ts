@@ -5,8 +5,8 @@ import {
   type ClusterConnectionSettings,
   type ConnectOptions,
   createClusterClient,
+  namedDirectory,
   resolveConnectionSettings,
-  SHELL_DIRECTORY,
 } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
@@ -84,7 +84,7 @@ async function ownNode(context: Context, options: ConnectOptions): Promise<Drain
   const isSelected =
     (endpoints ?? profile ?? env["KEVA_ENDPOINTS"] ?? env["KEVA_PROFILE"]) !== undefined;
   const { nodeInNamedDirectory, onlyLocalDirectory } = await import("../connect/local_nodes.ts");
-  const workingDirectory = options.workingDirectory ?? env[SHELL_DIRECTORY] ??
+  const workingDirectory = namedDirectory(context, options) ??
     (isSelected ? undefined : onlyLocalDirectory(context));
   if (workingDirectory === undefined) {
     throw usageError("give either the name of the node, or its --working-directory");

@@ -16,7 +16,7 @@ import {
   syntaxOf,
 } from "../../base/mod.ts";
 import { type Item, KevaError, type PutOptions } from "../../client/mod.ts";
-import { connect } from "../connect/connect.ts";
+import { connectAndName } from "../connect/named_cluster.ts";
 import type { Context } from "../context.ts";
 import { describeError } from "../error.ts";
 import { TEXT_TYPE } from "../formats/entry.ts";
@@ -54,7 +54,7 @@ export function editCommand(context: Context) {
     .addHelpText("after", EPILOGUE)
     .action(async (text, options) => {
       const key = parseKey(text, options);
-      const client = await connect(context, options);
+      const { client, flags } = await connectAndName(context, options);
       const item = await client.get(key);
       const before = item?.value ?? EMPTY;
       if (!fromUtf8(before).ok || before.includes(0)) {
@@ -88,7 +88,7 @@ export function editCommand(context: Context) {
           `--content-type ${shellWord(contentType)}`,
           `--if-revision ${revision}`,
           ...lifetimeFlag(item, context.ports.clock.wallTime()),
-          ...connectionWords(options),
+          ...connectionWords(flags),
         ].join(" ");
       const written = new TextDecoder("utf-8", { ignoreBOM: true }).decode(value);
       const fault = isJsonType(contentType) && jsonFault(written);

@@ -15,7 +15,8 @@ import {
 } from "../../base/mod.ts";
 import { ALL_PERMISSIONS, coversKey, type KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { connect, type ConnectOptions } from "../connect/connect.ts";
+import type { ConnectOptions } from "../connect/connect.ts";
+import { connectAndName, type NamedCluster } from "../connect/named_cluster.ts";
 import { resolvePath } from "../formats/directory.ts";
 import { type Format, formatOfFile, formatOption } from "../formats/format_option.ts";
 import { changeLines, compare, exceededQuota, store } from "../formats/import_changes.ts";
@@ -61,7 +62,6 @@ import {
   undoScopeOf,
 } from "../history/undo_plan.ts";
 import { clashesOf } from "../formats/import_clashes.ts";
-import { withImpliedFlags } from "../io/connection_flags.ts";
 
 const EPILOGUE = `
 With --prefix, FILE is a directory or a file of .env, JSON, YAML or TOML. Nested names are joined by
@@ -201,8 +201,8 @@ async function importConfiguration(
     const hint = options.prune ? "; to delete all, use keva delete --prefix" : "";
     throw new CommandError(`${emptyInputText(file)}${hint}`);
   }
-  const client = await connect(context, options);
-  await importChanges(context, source, { ...options, client, under: prefix });
+  const cluster = await connectAndName(context, options);
+  await importChanges(context, source, { ...options, ...cluster, under: prefix });
 }
 
 /** An empty file is what a failed command leaves behind, so its import must not succeed. */
@@ -213,9 +213,9 @@ function emptyInputText(file: string | undefined): string {
 async function importChanges(
   context: Context,
   source: ImportSource,
-  options: ImportOptions & { readonly client: KevaClient; readonly under: Uint8Array },
+  options: ImportOptions & NamedCluster & { readonly under: Uint8Array },
 ): Promise<void> {
-  const { client, under: prefix, prune = false, dryRun = false } = options;
+  const { client, flags, under: prefix, prune = false, dryRun = false } = options;
   const { stdout } = context;
   const plan = await planUndo(context, client, prefix);
   const { asJob, quotas, permissions } = plan;
@@ -257,7 +257,7 @@ async function importChanges(
   const revisions: number[] = [];
   const progress = { revisions, isInDoubt: false };
   const scope = fits ? undoScopeOf(plan, { prefix }, { areKeysReadable: unseen === 0 }) : "none";
-  const target = { prefix, flags: withImpliedFlags(context, options), asJob, scope };
+  const target = { prefix, flags, asJob, scope };
   const doubtful = () => inDoubt(writesAt(revisions), plan);
   await runInterruptibly(
     context,
@@ -285,7 +285,7 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
   const { chunks, sizeBytes } = openInput(context, { file, missing });
   const verb = dryRun ? "read" : "stored";
   const counter = new ProgressCounter(context, { verb, bytesTotal: sizeBytes });
-  const client = await connect(context, options);
+  const { client, flags } = await connectAndName(context, options);
   const reader = new ImportItemParser(encoding, (warning) => {
     counter.clear();
     warn(context, warning);
@@ -319,7 +319,7 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
     prefix: folder ?? EMPTY,
     scope: undoScopeOf(plan, { prefix: folder ?? EMPTY }, { areKeysReadable }),
     leased,
-    flags: withImpliedFlags(context, options),
+    flags,
     asJob: plan.asJob,
   });
   const beforeExit = () => printUndo(context, target(), inDoubt(written, plan));
@@ -350,7 +350,7 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
       replacementOf: (_, item) => item,
       isLeftOut: () => false,
     };
-    return await importChanges(context, source, { ...options, client, under: EMPTY });
+    return await importChanges(context, source, { ...options, client, flags, under: EMPTY });
   }
   warnOfEndedLeases(context, importer.leaseEnded);
   if (expired > 0) {

@@ -3,7 +3,7 @@
 import { Option } from "@commander-js/extra-typings";
 import { limits, usageError } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
-import { connect } from "../connect/connect.ts";
+import { connectAndName } from "../connect/named_cluster.ts";
 import { checkReadable, checkWritable } from "../history/permission.ts";
 import {
   backupOption,
@@ -30,7 +30,6 @@ import { HeldRevert } from "../../client/mod.ts";
 import { keepInScratch } from "../history/scratch_values.ts";
 import { revertFromBackup, revertFromHistory } from "../history/reverting.ts";
 import { planUndo } from "../history/undo_plan.ts";
-import { withImpliedFlags } from "../io/connection_flags.ts";
 
 const EPILOGUE = `
 KEY stands for all keys that begin with it if it ends with a slash, or with --raw-prefix. You need
@@ -99,9 +98,9 @@ export function revertCommand(context: Context) {
       if (!dryRun && !yes && !(stdin.isTerminal && stdout.isTerminal)) {
         throw usageError("add --yes or --dry-run, because no terminal can be asked");
       }
-      const client = await connect(context, options);
+      const { client, flags } = await connectAndName(context, options);
       const { job, backup, conflicts, leased, to, from, clusterId, ageIdentity } = options;
-      const target = { ...selection, flags: withImpliedFlags(context, options), leased };
+      const target = { ...selection, flags, leased };
       const plan = await planUndo(context, client);
       // The node checks the keys of a job one by one.
       if (job === undefined) {

@@ -66,8 +66,8 @@ export function configuredNeedsCredentials(context: Context, first?: string): bo
   return config !== null && requiresClientAuthentication(config);
 }
 
-/** The cluster's CA certificates from the `ca.pem` of a local node, if this user can read it. */
-export function readLocalCaCertificates(context: Context, first?: string): string | undefined {
+/** The `ca.pem` of a local node with the cluster's CA certificates, if this user can read it. */
+export function localCaFile(context: Context, first?: string): string | undefined {
   const config = configFor(context, first);
   if (config?.tls?.authority === undefined) return undefined;
   const directories = [
@@ -75,10 +75,9 @@ export function readLocalCaCertificates(context: Context, first?: string): strin
     config.nodes.map(({ identity }) => defaultDataDirectory(identity)),
   ].flat();
   const beside = configPath(context, {}).replace(/[^/]*$/, CA_CERTIFICATE_FILE);
-  return [...directories.map((path) => `${path}/${CA_CERTIFICATE_FILE}`), beside].values()
-    .map((path) => readTextFile(context, path)).find((text) =>
-      derCertificatesIn(text ?? "").some(containsClusterCaName)
-    );
+  return [...directories.map((path) => `${path}/${CA_CERTIFICATE_FILE}`), beside].find((path) =>
+    derCertificatesIn(readTextFile(context, path) ?? "").some(containsClusterCaName)
+  );
 }
 
 function configFor(context: Context, first: string | undefined): ClusterConfig | null {

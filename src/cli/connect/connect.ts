@@ -16,6 +16,7 @@ import {
   requireOneOrigin,
   urlOf,
 } from "../../client/mod.ts";
+import { readTextFile } from "../../host/mod.ts";
 import type { Context } from "../context.ts";
 import { printNotice, warn } from "../io/messages.ts";
 import {
@@ -53,17 +54,12 @@ export type ConnectOptions = TokenFlags & TlsFlags & {
 
 export type { ClusterConnectionSettings };
 
-/** `keva shell` hands its flags to commands under their own names too, which no real variable has. */
-export const SHELL_DIRECTORY = "--working-directory";
-const [SHELL_ENDPOINTS, SHELL_PROFILE] = ["--endpoints", "--profile"];
-
 /** Variables that `--profile` and `-w` override, because they may be meant for another cluster. */
 const CLUSTER_VARIABLES = [
   "KEVA_ENDPOINTS",
   "KEVA_PROFILE",
   ...TOKEN_VARIABLES,
   "KEVA_CACERT",
-  SHELL_DIRECTORY,
 ];
 
 const NAMING_VARIABLES = ["KEVA_ENDPOINTS", "KEVA_PROFILE"];
@@ -79,7 +75,11 @@ export async function connect(
   options: ConnectOptions,
   first?: string,
 ): Promise<KevaClient> {
-  const target = await resolveConnectionSettings(context, options, first);
+  return connectTo(context, await resolveConnectionSettings(context, options, first));
+}
+
+/** In `keva shell`, the client also knows the members that the shell has found. */
+export function connectTo(context: Context, target: ClusterConnectionSettings): KevaClient {
   return createClusterClient(
     context,
     withMembers(target, context.shellClientFor?.(target.endpoints)),
@@ -204,8 +204,9 @@ async function chooseUnlessEmpty(
   options: ConnectOptions,
   first: string | undefined,
 ): Promise<ClusterConnectionSettings> {
-  const isNamed = (options.profile ?? options.workingDirectory) !== undefined ||
-    SHELL_DIRECTORY in context.env || SHELL_PROFILE in context.env;
+  const isNamed =
+    (options.profile ?? context.shellFlags?.profile ?? namedDirectory(context, options)) !==
+      undefined;
   // An empty variable is usually one whose source was not set. Nothing else may take its place.
   const emptyAmong = (names: readonly string[]) =>
     names.find((name) => context.emptyVariables?.includes(name));
@@ -230,7 +231,7 @@ async function chooseSettings(
   options: ConnectOptions,
   first: string | undefined,
 ): Promise<ClusterConnectionSettings> {
-  const directory = options.workingDirectory ?? context.env[SHELL_DIRECTORY];
+  const directory = namedDirectory(context, options);
   const named = options.profile ?? context.env["KEVA_PROFILE"];
   const text = options.endpoints ?? context.env["KEVA_ENDPOINTS"];
   const isOpen = (directory ?? text ?? named) === undefined;
@@ -265,8 +266,8 @@ async function chooseSettings(
     const { requireOneCluster } = await import("./one_cluster.ts");
     requireOneCluster(context, profile);
   }
-  const areVariables = (options.endpoints ?? options.profile) === undefined &&
-    !(SHELL_ENDPOINTS in context.env || SHELL_PROFILE in context.env);
+  const areVariables = [options, context.shellFlags]
+    .every((flags) => (flags?.endpoints ?? flags?.profile) === undefined);
   if (areVariables && named !== undefined && written && profile) {
     requireEndpointOf(profile, written.endpoints);
   }
@@ -275,6 +276,14 @@ async function chooseSettings(
   const needsToken = isAnonymous && configured !== null &&
     configuration?.configuredNeedsCredentials(context, first);
   return needsToken ? (await local()).asLocalOperator(context, target, first) : target;
+}
+
+/** The `-w` of the command, or else that of `keva shell`, unless the command names a profile. */
+export function namedDirectory(
+  { shellFlags }: Context,
+  { workingDirectory, profile }: ConnectOptions,
+): string | undefined {
+  return workingDirectory ?? (profile === undefined ? shellFlags?.workingDirectory : undefined);
 }
 
 /** One of the two variables may be left from work on another cluster. */
@@ -331,8 +340,9 @@ async function configuredTrust(
   first: string | undefined,
 ): Promise<{ trust: ClientTls } & Pick<ClusterConnectionSettings, "stored"> | undefined> {
   if (trust?.authorities !== undefined) return undefined;
-  const { readLocalCaCertificates } = await import("./configured_nodes.ts");
-  const stored = { authorities: () => readLocalCaCertificates(context, first) };
+  const caFile = (await import("./configured_nodes.ts")).localCaFile(context, first);
+  if (caFile === undefined) return undefined;
+  const stored = { caFile, authorities: () => readTextFile(context, caFile) };
   const authorities = stored.authorities();
   if (authorities === undefined) return undefined;
   const made = createClientTls(context, { authorities, own: trust?.own });

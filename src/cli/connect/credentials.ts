@@ -42,6 +42,7 @@ export type ClusterConnectionSettings = {
   /** These read credentials again that came from a profile or a data directory. */
   readonly stored?: {
     readonly profile?: FollowedProfile;
+    readonly caFile?: string;
     readonly token?: (() => Secret | undefined) | undefined;
     readonly authorities?: (() => string | undefined) | undefined;
   };
@@ -90,6 +91,13 @@ export function readToken(disk: FileReader, path: string): Secret {
   const text = decodeTextFile(
     readOrFail(`the token in ${path}`, () => disk.read(path, FILE_BYTES_MAX)),
   );
+  if (text.ok && text.value === "") {
+    throw new CommandError(
+      `${
+        printableText(path)
+      } is empty; if it is a pipe, which only one command can read, use a file`,
+    );
+  }
   return checked(path, text.ok ? text.value : "");
 }
 

@@ -207,7 +207,10 @@ function atNode(context: Context, given: Settings, node: Config): Settings {
     ? undefined
     : createClientTls(context, { authorities, own: given.trust?.own });
   const trust = made?.ok ? made.value : given.trust;
-  const stored = { authorities: () => caCertificatesOf(context, node) };
+  const stored = {
+    ...made?.ok && { caFile: `${node.workingDirectory}/${CA_CERTIFICATE_FILE}` },
+    authorities: () => caCertificatesOf(context, node),
+  };
   const endpoints = [urlOf(node, localHost(node))];
   const target = { ...given, endpoints, trust, stored, localNode: node };
   const hasCredentials = given.token !== undefined || given.trust?.own !== undefined;

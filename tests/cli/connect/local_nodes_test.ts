@@ -3,8 +3,9 @@
 import assert from "node:assert/strict";
 import { type Disk, DiskError, ok, utf8 } from "../../../src/base/mod.ts";
 import { resolveConnectionSettings } from "../../../src/cli/connect/connect.ts";
-import { connectionWords, withImpliedFlags } from "../../../src/cli/io/connection_flags.ts";
+import { connectionWords } from "../../../src/cli/io/connection_flags.ts";
 import { variableWithFlags } from "../../../src/cli/connect/inherited_flags.ts";
+import { connectAndName } from "../../../src/cli/connect/named_cluster.ts";
 import type { Context } from "../../../src/cli/mod.ts";
 import { encodeRegistry } from "../../../src/members/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
@@ -113,6 +114,7 @@ Deno.test("a command that finds two clusters names both, and asks neither", asyn
     [{ files: { ...PROFILE, ...other } }, "--profile far or KEVA_CONFIG_FILE=keva.toml"],
     [{ files: { ...dev, ...other } }, "KEVA_CONFIG_FILE=keva.toml or --endpoints http://a:2"],
     [{ files: { ...here, ...other } }, "KEVA_CONFIG_FILE=keva.toml or -w ./keva-data/n1"],
+    [{ files: { ...PROFILE, ...here, ...other } }, "--profile far or -w ./keva-data/n1"],
     [{ files: here, listening: [380, 3801] }, "--endpoints 380 or -w ./keva-data/n1"],
     [{ listening: [380, 3801] }, "--endpoints 380 or --endpoints 3801"],
   ];
@@ -201,10 +203,31 @@ Deno.test("what a script has chosen holds in its shell, and in a program that it
   assert.match(await said(elsewhere, "profile", "env"), /uses no profile/);
 });
 
-Deno.test("an undo names the profile of a variable, with the token that went with it", () => {
-  const { context } = world({ env: { KEVA_PROFILE: "far", KEVA_TOKEN_FILE: "own.token" } });
-  const flags = connectionWords(withImpliedFlags(context, {}));
-  assert.equal(flags.join(" "), "--profile far --token-file own.token");
+Deno.test("the flags of an undo name the cluster and the credentials, whatever has chosen them", async () => {
+  const files = { ...PROFILE, "/own": "its-own", "/other.toml": LISTED };
+  const cases: [Given, string][] = [
+    [{ files }, "--profile far"],
+    [{ files, env: { KEVA_TOKEN_FILE: "/own" } }, "--profile far --token-file /own"],
+    [{ files, env: { KEVA_PROFILE: "far", KEVA_TOKEN: "own" } }, "--endpoints https://far:1"],
+    [{ files, env: { KEVA_CONFIG_FILE: "/other.toml" } }, "--endpoints a:2"],
+    [{ files: ALL, env: { KEVA_WORKING_DIRECTORY: "/d" } }, "--working-directory /d"],
+    [
+      { files: node("./keva-data/n1", "n1"), env: { KEVA_TOKEN: "own" } },
+      "--endpoints https://10.0.0.1:3801 --cacert ./keva-data/n1/ca.pem",
+    ],
+    [
+      {
+        files: { ...files, ...node("/copy", "far") },
+        env: { KEVA_CONFIG_FILE: "/copy/keva.toml" },
+      },
+      "--endpoints https://10.0.0.1:3801 --profile far",
+    ],
+    [{ files: { "./keva.toml": LISTED } }, ""],
+  ];
+  for (const [given, words] of cases) {
+    const { flags } = await connectAndName(world(setUp(given).options).context, { timeout: 1 });
+    assert.equal(connectionWords(flags).join(" "), words);
+  }
 });
 
 Deno.test("an empty variable selects neither another cluster nor other credentials", async () => {

@@ -40,7 +40,7 @@ export function shellCommand(context: Context, runCommand: Run) {
     .summary("run several commands interactively")
     .description("Reads commands from a terminal or a pipe, and runs one after another.")
     .addHelpText("after", EPILOGUE)
-    .action(async (_, command) => {
+    .action(async (shellFlags, command) => {
       const env = environment(context, command as unknown as Command);
       // Standard input poses as a terminal, so that `put` and `import` do not read the following
       // commands as their input.
@@ -48,9 +48,17 @@ export function shellCommand(context: Context, runCommand: Run) {
       const findProgram = (): never => {
         throw usageError('the shell cannot start programs; run "keva watch" outside of it');
       };
-      const shellClientFor = await followMembers({ ...context, env });
+      const shellClientFor = await followMembers({ ...context, env, shellFlags });
       const runLine = (words: readonly string[]) =>
-        runCommand({ ...context, env, stdin, findProgram, shellClientFor, args: words });
+        runCommand({
+          ...context,
+          env,
+          shellFlags,
+          stdin,
+          findProgram,
+          shellClientFor,
+          args: words,
+        });
       if (!context.stdin.isTerminal) return await piped(context, runLine);
       await interactive(context, runLine, command.parent as unknown as Command);
     });
@@ -66,7 +74,6 @@ function environment(context: Context, command: Command): Readonly<Record<string
     const name = option.attributeName();
     const value: unknown = command.getOptionValue(name as never);
     if (typeof value !== "string") continue;
-    env[`--${option.name()}`] = value;
     env[`KEVA_${option.name().replaceAll("-", "_").toUpperCase()}`] = value;
   }
   return env;

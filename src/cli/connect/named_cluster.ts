@@ -1,0 +1,45 @@
+/** Connects a command that prints another one, such as its undo, which must reach the same cluster. */
+
+import type { KevaClient } from "../../client/mod.ts";
+import type { Context } from "../context.ts";
+import type { ConnectionFlags } from "../io/connection_flags.ts";
+import {
+  type ClusterConnectionSettings,
+  type ConnectOptions,
+  connectTo,
+  endpointsAsWritten,
+  resolveConnectionSettings,
+} from "./connect.ts";
+
+export type NamedCluster = { readonly client: KevaClient; readonly flags: ConnectionFlags };
+
+/** `flags` lead to the same cluster and credentials after the variables or the current profile change. */
+export async function connectAndName(
+  context: Context,
+  options: ConnectOptions,
+): Promise<NamedCluster> {
+  const target = await resolveConnectionSettings(context, options);
+  return { client: connectTo(context, target), flags: flagsFor(context, target, options) };
+}
+
+function flagsFor(
+  { env }: Context,
+  target: ClusterConnectionSettings,
+  given: ConnectOptions,
+): ConnectionFlags {
+  const { files = {}, stored = {}, localNode } = target;
+  const used = stored.profile?.read();
+  // A token is never printed, and --profile or -w would put a stronger one in its place.
+  const mayName = target.token === undefined || (stored.token ?? files.token) !== undefined;
+  const workingDirectory = given.workingDirectory ??
+    (mayName ? localNode?.workingDirectory : undefined);
+  const profile = given.profile ?? (mayName ? used?.name : undefined);
+  const flags = { ...files, tokenFile: files.token, profile, workingDirectory };
+  // A keva.toml may lead to a restored copy, which has the CA of the profile.
+  const isNamed = workingDirectory !== undefined ||
+    (profile !== undefined && target.endpoints.every((url) => used?.endpoints.includes(url)));
+  const mayChange = "KEVA_CONFIG_FILE" in env || (used ?? localNode) !== undefined;
+  if (!target.isGiven && (isNamed || !mayChange)) return flags;
+  const endpoints = given.endpoints ?? endpointsAsWritten(target).join();
+  return { ...flags, endpoints, cacert: files.cacert ?? stored.caFile };
+}
