@@ -23,6 +23,8 @@ testWith(
         for (const url of first.urls) {
           assert.equal(await paste(get.replace(/http:\/\/[^/]+/, url)), "hello");
         }
+        const inside = { args: ["get", "greeting"], cwd: `${cwd}/keva-data/host1` };
+        assert.match(textOf((await output(BINARY, inside)).stdout), /^hello/);
         await stopWithCtrlC(first.dev);
 
         const second = await started(cwd, port);

@@ -33,7 +33,7 @@ import { runInterruptibly } from "../io/interruption.ts";
 import { type ExportedItem, formatItem } from "../formats/item_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix } from "../io/key_argument.ts";
 import { clientCommand, impliedPrefixOption, timeoutOption } from "../io/options.ts";
-import { allKeysOption, checkPrefixGiven } from "../io/prefix_reach.ts";
+import { allKeysOption, checkPrefixReach, rawPrefixOption } from "../io/prefix_reach.ts";
 
 const EPILOGUE = `
 A backup contains items, tokens, policy and remembered requests as of one moment, after all writes that
@@ -118,6 +118,7 @@ function printCommand(context: Context) {
     .argument("<file>", "the backup, also with gzip, or a backup location; - for standard input")
     .argument("[prefix]", "what the keys begin with; all keys without it")
     .addOption(allKeysOption())
+    .addOption(rawPrefixOption())
     .addOption(atOption(context))
     .addOption(clusterIdOption())
     .addOption(ageIdentityOption())
@@ -127,8 +128,8 @@ function printCommand(context: Context) {
     .addHelpText("after", PRINT_EPILOGUE)
     .action(async (path, text, options) => {
       const prefix = parsePrefix(text ?? "", options);
-      // The output is meant for "keva import", which would put all keys back.
-      if (text !== undefined) checkPrefixGiven(prefix, options);
+      // The output is meant for "keva import", which would put other keys back too.
+      if (text !== undefined) checkPrefixReach(prefix, options);
       let lines = "";
       let isFirst = true;
       const emit = async (items: Iterable<ExportedItem>, signal: AbortSignal) => {

@@ -28,7 +28,12 @@ import {
   timeoutOption,
 } from "../io/options.ts";
 import { failIfPartial, failUnlessAccepted, partialOption } from "../io/partial.ts";
-import { allKeysOption, checkPrefixGiven } from "../io/prefix_reach.ts";
+import {
+  allKeysOption,
+  checkPrefixGiven,
+  checkPrefixReach,
+  rawPrefixOption,
+} from "../io/prefix_reach.ts";
 
 const EPILOGUE = `
 All items are from the same moment. You must be allowed to read the whole prefix. A file or
@@ -58,6 +63,7 @@ export function exportCommand(context: Context) {
     .option("-f, --file <path>", "write to this file or new directory instead of standard output")
     .option("--prefix <prefix>", "the same as PREFIX")
     .addOption(allKeysOption())
+    .addOption(rawPrefixOption())
     .addOption(partialOption())
     .addOption(separatorOption())
     .addOption(pastRevisionOption(context))
@@ -78,13 +84,18 @@ export function exportCommand(context: Context) {
       const given = parsePrefix(text, options);
       // Only the plain dump goes without a prefix. A program's settings must not get all secrets.
       if (argument !== undefined || format !== "jsonl") checkPrefixGiven(given, options);
-      const prefix = format === "jsonl" ? given : asFolder(given);
+      if (file === undefined && !options.rawPrefix && FILE_NAME.test(text)) {
+        throw usageError(notAPrefix(text));
+      }
+      // An import of these lines would put the keys of the neighbours back too.
+      if (format === "jsonl" && given.length > 0) checkPrefixReach(given, options);
+      const prefix = format === "jsonl" || options.rawPrefix ? given : asFolder(given);
       const named = file !== undefined && options.format === undefined && formatOfFile(file);
       if (named === "env" || named === "yaml" || named === "toml") {
         warn(context, `${file} gets lines of JSON; add --format ${named} for that format`);
       }
       const consistency = options.stale ? "stale" : options.consistency;
-      const job = { ...options, text, prefix, format, consistency } as const;
+      const job = { ...options, prefix, format, consistency } as const;
       if (isStandardOutput(file)) await exportItems(context, job, new AbortController().signal);
       else {await runInterruptibly(context, "nothing was written", (signal) =>
           exportItems(context, job, signal));}
@@ -92,8 +103,6 @@ export function exportCommand(context: Context) {
 }
 
 type ExportOptions = ConnectOptions & {
-  /** The prefix as it was typed. */
-  readonly text: string;
   readonly prefix: Uint8Array;
   readonly file?: string | undefined;
   readonly format: Format;
@@ -108,7 +117,7 @@ async function exportItems(
   options: ExportOptions,
   signal: AbortSignal,
 ): Promise<void> {
-  const { text, prefix, file, format, separator } = options;
+  const { prefix, file, format, separator } = options;
   const sink = openSink(context, { file, format, prefix, separator, signal });
   const counter = new ProgressCounter(context, { verb: "exported" });
   try {
@@ -119,9 +128,6 @@ async function exportItems(
       : await writeListed(client, at, job);
     await sink.finish();
     counter.clear();
-    if (counter.items === 0 && file === undefined && FILE_NAME.test(text)) {
-      throw new CommandError(noSuchPrefix(text));
-    }
     context.stderr.write(`exported ${itemCountText(counter.items)} as of revision ${revision}\n`);
   } catch (error) {
     counter.clear();
@@ -131,12 +137,11 @@ async function exportItems(
 }
 
 /** Matches a prefix that was probably meant as a file name, as in `keva export all.jsonl`. */
-const FILE_NAME =
-  /^(?:~|\.{1,2})\/|\.(?:jsonl?|ndjson|txt|csv|log|out|data|dump|bak|backup|gz|zst|zip)$/i;
+const FILE_NAME = /\.(?:jsonl?|ndjson|txt|csv|log|out|data|dump|bak|backup|gz|zst|zip)$/i;
 
-function noSuchPrefix(text: string): string {
-  return `no key begins with ${printableText(text)}; to write all items to a file of that name, ` +
-    `run keva export --file ${shellPath(text)}`;
+function notAPrefix(text: string): string {
+  return `${printableText(text)} looks like a file; to write all items to it, run ` +
+    `keva export --file ${shellPath(text)}, and if it is a prefix, add a slash or --raw-prefix`;
 }
 
 type Job = ExportOptions & {

@@ -25,7 +25,7 @@ import { withCompletionKind } from "../io/value_kind.ts";
 
 const EPILOGUE = `
 Without VALUE and --file, the value is read from standard input. Empty input is refused: an empty
-value is written as "", and replaces another one only with --empty.
+value is written as "", with --empty.
 
 Without --content-type, a key that holds JSON or an imported number, boolean or list keeps its type
 if the new value fits it. Otherwise programs get a string until you correct it, and a warning says so.
@@ -63,7 +63,7 @@ export function putCommand(context: Context) {
     )
     .addOption(ifRevisionOption())
     .addOption(idempotencyKeyOption())
-    .option("--empty", 'let the value "" replace one that is not empty')
+    .option("--empty", 'accept the value ""')
     .option("--json", "print the revision as JSON")
     .addOption(keyBase64Option())
     .addOption(keyHexOption())
@@ -71,9 +71,8 @@ export function putCommand(context: Context) {
     .addHelpText("after", EPILOGUE)
     .action(async (text, argument, options) => {
       const key = parseKey(text, options);
-      const source = await readValue(context, argument, options.file);
+      const source = await readValue(context, argument, options);
       const client = await connect(context, options);
-      if (argument === "" && !options.empty) await checkNothingIsEmptied(client, key);
       const { clock } = context.ports;
       const [startMs, warnings] = [clock.now(), [] as string[]];
       const given = { ...source, contentType: options.contentType ?? source.contentType };
@@ -103,16 +102,6 @@ export function putCommand(context: Context) {
       const line = options.json ? JSON.stringify({ revision }) : `stored at revision ${revision}`;
       context.stdout.write(`${line}\n`);
     });
-}
-
-/** An empty argument is usually a variable that was not set. */
-async function checkNothingIsEmptied(client: KevaClient, key: Uint8Array): Promise<void> {
-  const mayHaveValue = await client.get(key).then((old) => Boolean(old?.value.length), (error) => {
-    if (error instanceof KevaError && error.status === 403) return true;
-    throw error;
-  });
-  if (!mayHaveValue) return;
-  throw usageError(`the value is empty; to empty ${printedKey(key)}, add --empty`);
 }
 
 async function withTypeOfKey(
@@ -163,19 +152,29 @@ async function putOnce<T>(
 async function readValue(
   context: Context,
   argument: string | undefined,
-  file: string | undefined,
+  { file, empty }: { readonly file?: string; readonly empty?: true },
 ): Promise<Stored> {
   if (argument !== undefined && file !== undefined) {
     throw usageError("give the value as an argument or by --file, not both");
   }
   if (argument !== undefined) {
+    // An empty argument is usually a variable that was not set.
+    if (argument === "" && !empty) throw usageError("the value is empty; to store it, add --empty");
     if (!argument.isWellFormed()) throw usageError("the value is not valid text; use --file");
     return { value: utf8(argument), contentType: TEXT_TYPE };
   }
   const missing =
     "there is no value; give it as an argument (after -- if it begins with a hyphen), " +
     "by --file, or through a pipe";
+  const fileBytes = file === undefined ? context.stdin.fileBytes?.() ?? 0 : 0;
   const value = await readWholeInput(context, { file, missing });
+  // In `while read key value; do keva put $key $value; done < FILE`, these are the other lines.
+  if (value.length < fileBytes) {
+    throw usageError(
+      "there is no value, and standard input is the rest of a file that another command reads; " +
+        "to store that rest, add --file -",
+    );
+  }
   if (isBlank(value)) {
     const name = file === undefined || file === "-" ? "standard input" : file;
     throw usageError(

@@ -11,7 +11,7 @@ import { NonBlockingLogWriter, sleepSync } from "./log_lines.ts";
 import { isJournal, notifyReady, withPriority } from "./systemd.ts";
 import { type LineRequest, readLine } from "./terminal.ts";
 import { timeZoneOf } from "./time_zone.ts";
-import { nodeProcess } from "../built_ins.ts";
+import { nodeFs, nodeProcess } from "../built_ins.ts";
 
 export type Child = {
   readonly pid: number;
@@ -41,6 +41,8 @@ export type ThisProcess = {
   timeZone(): string | undefined;
   readonly stdin: {
     readonly isTerminal: boolean;
+    /** The size of the whole file, if the input is one. */
+    fileBytes(): number | undefined;
     /** The whole input, or null if it is longer than `sizeBytesMax`. */
     read(sizeBytesMax: number): Promise<Uint8Array | null>;
     /** The input in parts, as they arrive. */
@@ -111,6 +113,7 @@ export function thisProcess(): ThisProcess {
     timeZone: () => timeZoneOf(Deno.env.get("TZ")),
     stdin: {
       isTerminal: Deno.stdin.isTerminal(),
+      fileBytes: stdinFileBytes,
       read: readStdin,
       chunks: stdinChunks,
       ended: stdinEnded,
@@ -250,6 +253,12 @@ class StandardOutput implements Output {
       ? OutputError.unread()
       : new OutputError(`${this.#name} cannot be written: ${reason}`);
   }
+}
+
+function stdinFileBytes(): number | undefined {
+  const stat = tryOrUndefined(() => nodeFs().fstatSync(0));
+  // The files of /sys have no blocks, and a size that is not that of their content.
+  return stat?.isFile() && stat.blocks > 0 ? stat.size : undefined;
 }
 
 async function readStdin(sizeBytesMax: number): Promise<Uint8Array | null> {

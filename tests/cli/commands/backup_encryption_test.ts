@@ -42,6 +42,11 @@ Deno.test("backup and recover encrypt like the cluster, also after a restore wit
   await assertEncrypted("/a.snap");
   assert.match((await backup(old, "/old", "-")).stdout, ENCRYPTED);
   assert.match((await backup(old, "/old", "-", "--clear-text")).stdout, /^KEVA/);
+  const authorization = `Bearer ${latin1Text(disk.read("/old/operator.token", 1e3)).trim()}`;
+  const unasked = await old.node.fetch("http://localhost/v1/backup", {
+    headers: { authorization },
+  });
+  assert.match(await unasked.text(), /^\{.*encrypts/);
   await old.stop();
   await site.run(host, ["recover", "/old", "--to", "/r.snap", "--cluster-name", "keva"]);
   await assertEncrypted("/r.snap");

@@ -142,11 +142,8 @@ Deno.test("export without matches succeeds, unless the prefix looks like a file"
     assert.deepEqual([plain.exit, plain.stdout], [0, ""]);
     assert.match(plain.stderr, /^exported 0 items /);
     const { exit, stdout, stderr } = await on(cluster, ["export", "app.log"]);
-    assert.deepEqual([exit, stdout], [1, ""]);
-    assert.match(
-      stderr,
-      /^keva: no key begins with app\.log; .*--file app\.log\n$/,
-    );
+    assert.deepEqual([exit, stdout], [2, ""]);
+    assert.match(stderr, /^keva: app\.log looks like a file; .*--file app\.log, /);
   }));
 
 Deno.test("export makes no leased item permanent if the leases cannot be read", () =>

@@ -50,7 +50,8 @@ test("a slip is refused before anything has changed", async (keva, client) => {
   await untilRegistered(client);
   const revision = await client.revision();
   const slips: [line: string, complaint: RegExp, stdin?: string][] = [
-    ["put shop/url", /standard input is empty/],
+    ["put shop/url", /standard input is empty; .*--empty/],
+    ['put shop/new ""', /add --empty/],
     ["put shop/url", /standard input is empty/, "\n"],
     ['put shop/url ""', /add --empty/],
     ["put shop/url --file @empty", /empty is empty/],
@@ -79,6 +80,8 @@ test("a slip is refused before anything has changed", async (keva, client) => {
     ["quota set shop 1KiB", /add --raw-prefix/],
     ['get --prefix ""', /prefix is empty/],
     ['export ""', /add --all/],
+    ["export shop", /write shop\/ for that folder/],
+    ["backup print @empty shop", /write shop\/ for that folder/],
     ["export --format env", /add --all/],
     ["export all.jsonl", /keva export --file all.jsonl/],
     ['run "" -- server', /add --all/],
@@ -130,6 +133,7 @@ test("raw prefixes and all keys can be asked for, and their undo works", async (
     await keva(`${/: keva (revert .*)/.exec(stderr)?.[1]} --yes`);
     assert.equal(await itemsOf(client), ITEMS, line);
   }
+  assert.match((await keva("export shop- --raw-prefix")).stdout, /shop-billing/);
   await keva("txn --raw-prefix", deletion({ prefix: "shop-" }));
   await keva('put shop/url "" --empty');
   assert.equal(await itemsOf(client), "shop/url=");
