@@ -68,6 +68,12 @@ Deno.test("a value that would be stored as something else is refused", async () 
   await assertRefused((keva) => keva.txn({ then }), /surrogate/);
 });
 
+Deno.test("put stores a bigint as its digits", async () => {
+  const { fetch, calls } = fakeCluster(done({ revision: 1 }));
+  await new KevaClient({ endpoints: ["h"], fetch, discover: false }).put("k", 2n ** 64n as any);
+  assert.equal(new TextDecoder().decode(calls[0]?.body ?? undefined), "18446744073709551616");
+});
+
 Deno.test("an empty or missing prefix destroys nothing, unless all is set", async () => {
   for (
     const range of [{ start: "a", end: undefined }, { prefix: undefined, start: "a", end: "b" }]

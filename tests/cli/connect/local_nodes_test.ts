@@ -125,6 +125,14 @@ Deno.test("a command that finds two clusters names both, and asks neither", asyn
   assert.match(await asked({ files: PROFILE, env: variables }), /names no node of far/);
 });
 
+Deno.test("a node that keva dev no longer lists is no second cluster", async () => {
+  const files = {
+    "./keva-data/keva.toml": LISTED,
+    "./keva-data/b/keva.toml": LISTED.replaceAll('"a"', '"b"'),
+  };
+  assert.equal(await asked({ files }), "http://a:2 -");
+});
+
 Deno.test("a node is a second cluster if it has another origin, and has not been removed", async () => {
   const said = async (origin: string, hosts: string[]) => {
     const { options } = setUp({ files: { ...PROFILE, ...node(SYSTEM, "sys") } });
