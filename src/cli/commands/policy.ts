@@ -1,9 +1,15 @@
 /** `keva policy`: shows, changes and tests the rules of access control. */
 
 import { Argument, Command } from "@commander-js/extra-typings";
-import { parseRule } from "../../access/mod.ts";
+import { parseRule, roleSubject, type Rule } from "../../access/mod.ts";
 import { CommandError, latin1Bytes, printableText, usageError } from "../../base/mod.ts";
-import type { PolicyChange, PolicyRule, PolicyVerdict, PolicyView } from "../../client/mod.ts";
+import type {
+  KevaClient,
+  PolicyChange,
+  PolicyRule,
+  PolicyVerdict,
+  PolicyView,
+} from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
@@ -98,7 +104,7 @@ function addCommand(context: Context) {
     .description("Adds a rule that the cluster stores.")
     .argument("<rule>", 'for example "p, ci, app/, write"; see "keva policy --help"')
     .addOption(rawPrefixOption())
-    .option("--force", FORCE)
+    .option("--force", `${FORCE}, or it denies an unknown name or role`)
     .addOption(timeoutOption())
     .addHelpText("after", ADD_EPILOGUE)
     .action(async (rule, options) => {
@@ -111,6 +117,7 @@ function addCommand(context: Context) {
       }
       const keepAdmin = options.force !== true;
       const client = await connect(context, options);
+      if (parsed.ok && !options.force) await checkSomebodyIsDenied(client, parsed.value);
       printChange(context, "added", await client.addPolicy(rule, { keepAdmin }));
     });
 }
@@ -167,6 +174,27 @@ function testCommand(context: Context) {
       else if (verdict.allowed) context.stdout.write(`allowed: ${reason(verdict)}\n`);
       if (!verdict.allowed) throw new CommandError(`refused: ${reason(verdict)}`);
     });
+}
+
+/** A rule may come before its subject. But one that denies goes unnoticed if that is misspelled. */
+async function checkSomebodyIsDenied(client: KevaClient, rule: Rule): Promise<void> {
+  if (rule.kind === "role" || rule.effect === "allow") return;
+  const { subject } = rule;
+  const isInRule = (await client.policy()).rules.some((other) =>
+    other.rule.split(", ").slice(1, other.rule.startsWith("g") ? 3 : 2).includes(subject)
+  );
+  if (isInRule || await hasCredential(client, subject)) return;
+  throw new CommandError(
+    `no credential or rule has ${printableText(subject)}, so this rule would deny nothing; ` +
+      "check the spelling, or add --force if it comes later",
+  );
+}
+
+async function hasCredential(client: KevaClient, subject: string): Promise<boolean> {
+  if (subject.startsWith(roleSubject(""))) {
+    return (await client.tokens()).some(({ roles }) => roles.map(roleSubject).includes(subject));
+  }
+  return (await client.testPolicy({ name: subject, action: "inspect" })).credentials?.length !== 0;
 }
 
 function printChange(context: Context, what: string, { rule, pending }: PolicyChange): void {

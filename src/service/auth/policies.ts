@@ -9,11 +9,9 @@ import {
   type CallerNameAndRoles,
   casbinRowsOf,
   hasOnlyTokenOrRoleNames,
-  isRuleAbout,
   parseCallerName,
   parseRule,
   type Permissions,
-  roleSubject,
   type Rule,
   ruleText,
   type RuleWithLocation,
@@ -134,8 +132,6 @@ export class Policies {
       if (rule.value === UPGRADE_RULE) return err(ONLY_BY_UPGRADE);
       const lent = rule.value.kind === "role" ? checkRoleShared(rule.value.role) : null;
       if (lent !== null) return err(refusal("policyInvalid", lent));
-      const unknown = this.#unknownDeniedName(rule.value);
-      if (unknown !== null) return err(nobodyDenied(unknown));
       const open = await checkPolicyEnforced(this.#options, deadlineAt);
       if (open !== null) return err(open);
       if (utf8(ruleText(rule.value)).length > limits.policyRuleBytesMax) return err(TOO_LONG);
@@ -198,17 +194,6 @@ export class Policies {
   /** Asks this node's policy for a decision. Other nodes may have other rules in their files. */
   test(caller: Caller, question: PolicyQuestion): Answer<PolicyVerdict> {
     return this.#options.gate.read(caller, () => this.#decide(question));
-  }
-
-  /** A rule may come before its name. But one that denies would go unnoticed if that is misspelled. */
-  #unknownDeniedName(rule: Rule): string | null {
-    const { replica, policy, acceptsCertificates } = this.#options;
-    if (rule.kind === "role" || rule.effect === "allow" || acceptsCertificates) return null;
-    const { subject } = rule;
-    const isKnown = subject.startsWith(roleSubject("")) || existingNames(replica).has(subject) ||
-      credentialsOf(replica, subject).login !== undefined ||
-      policy.rules.some((other) => isRuleAbout(other.rule, subject));
-    return isKnown ? null : subject;
   }
 
   /** Decides for each credential of the name, because only its token has roles of its own. */
@@ -306,12 +291,4 @@ function view({ rule, source }: RuleWithLocation): { rule: string; source: strin
 
 function hasRow(rule: Rule, row: readonly string[]): boolean {
   return casbinRowsOf([rule]).some((own) => own.every((field, at) => field === row[at]));
-}
-
-function nobodyDenied(name: string): ServiceError {
-  return refusal(
-    "policyInvalid",
-    `No credential or rule has the name ${name}, so this rule would deny nothing; check the ` +
-      "spelling, or first add a rule that allows it something.",
-  );
 }

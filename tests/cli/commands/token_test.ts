@@ -29,12 +29,17 @@ laptopTest(
   },
 );
 
-laptopTest("a rule that denies an unknown name is refused", async ({ cluster, laptop }) => {
+laptopTest("a rule that denies an unknown name or role is refused", async ({ cluster, laptop }) => {
   await laptop.logIn(cluster, "ann");
   const deny = (name: string) => ["policy", "add", `p, ${name}, secret/, read, deny`];
-  assert.match(await laptop.fails(deny("nan")), /No credential or rule has the name nan/);
-  await laptop.ok(["policy", "add", "p, soon, *, read"]);
-  for (const name of ["ann", "soon", "role:new"]) await laptop.ok(deny(name));
+  for (const name of ["nan", "role:ann"]) {
+    assert.match(await laptop.fails(deny(name)), /would deny nothing/);
+  }
+  await laptop.ok(["policy", "add", "g, soon, role:given"]);
+  await laptop.ok(["token", "create", "ci", "--role", "held"]);
+  for (const name of ["ann", "soon", "role:given", "role:held"]) await laptop.ok(deny(name));
+  await laptop.ok([...deny("web"), "--force"]);
+  await laptop.ok(["token", "create", "web", "--prefix", "*"]);
 });
 
 laptopTest("keva token warns of a role without rules", async ({ cluster, laptop }) => {
