@@ -51,6 +51,8 @@ export type BackupRequest = PlaceFlags & Pick<BackupReadOptions, "argument" | "c
   readonly signal: AbortSignal;
   /** What messages call `at`. */
   readonly atName?: string;
+  /** The caller compares `clusterId` with the content, so a single file may have it too. */
+  readonly checksClusterId?: boolean;
 };
 
 export type StoreListing = {
@@ -69,13 +71,13 @@ export function atOption(context: Context) {
 }
 
 export function clusterIdOption() {
-  return new Option("--cluster-id <id>", "the cluster, if the location has backups of several");
+  return new Option("--cluster-id <id>", "the cluster whose backups are meant");
 }
 
 /** The place that the argument names, or undefined if it names a file. */
 export async function findPlace(
   context: Context,
-  { argument, config, signal, at, atName = "--at", clusterId }: BackupRequest,
+  { argument, config, signal, at, atName = "--at", clusterId, checksClusterId }: BackupRequest,
 ): Promise<StoreListing | undefined> {
   const shown = printableText(argument);
   const name = argument.slice(argument.lastIndexOf("/") + 1);
@@ -100,7 +102,7 @@ export async function findPlace(
       if (isPlace) throw new CommandError(noBackups(shown));
     }
   }
-  if (at === undefined && clusterId === undefined) return undefined;
+  if (at === undefined && (clusterId === undefined || checksClusterId)) return undefined;
   const flag = at === undefined ? "--cluster-id" : atName;
   throw usageError(`${flag} needs the directory or bucket of the backups, and ${shown} is none`);
 }

@@ -2,6 +2,7 @@
 
 import {
   bytesEqual,
+  CommandError,
   compareBytes,
   EMPTY,
   formatLeaseId,
@@ -16,6 +17,7 @@ import {
   type Listed,
   type Version,
 } from "../../client/mod.ts";
+import { storedRegistryOfAnyCluster } from "../../members/mod.ts";
 import { type BackupItem, readBackupItems } from "../backup/backup_items.ts";
 import { momentText, type PlaceFlags, withBackup } from "../backup/backup_place.ts";
 import type { Context } from "../context.ts";
@@ -23,12 +25,17 @@ import { printNotice } from "../io/messages.ts";
 import { checkReadable } from "./permission.ts";
 import type { Selection } from "./selection.ts";
 
+/** As many as the names of backups have. */
+const ID_DIGITS = 8;
+
 export type BackupComparison = Selection & Omit<PlaceFlags, "at"> & {
   readonly backup: string;
   /** By default the newest saved state. */
   readonly since: PlaceFlags["at"];
   /** A later moment in the backups. Only the keys that have changed up to it are compared. */
   readonly until: PlaceFlags["at"];
+  /** The ID of the cluster to be changed. The backup of another one needs `clusterId`. */
+  readonly origin?: string | undefined;
   readonly signal: AbortSignal;
   /** Gets the differences in the order of the keys. `after` is always the present item. */
   readonly visit: (difference: Difference) => Promise<void>;
@@ -116,13 +123,15 @@ function readMoment(
   { key, prefix = key as Uint8Array, backup: argument, ...flags }: BackupComparison,
   { at, revisionMax = Infinity, take }: Reading,
 ): Promise<{ revision: number; isPlace: boolean }> {
-  const request = { ...flags, argument, at, atName: "a moment", copies: 2 };
+  const request = { ...flags, argument, at, atName: "a moment", copies: 2, checksClusterId: true };
   return withBackup(context, request, async (stored) => {
     let revision = 0;
     await readBackupItems(context, {
       stored,
       prefix,
-      onVerified: ({ head }) => {
+      onVerified: ({ head, records }) => {
+        const saved = storedRegistryOfAnyCluster(records)?.origin;
+        checkCluster(flags, { saved, placeId: stored.moment?.clusterId });
         revision = head.ref.position.index;
         if (revision > revisionMax) {
           throw usageError(`revision ${revision} must not be after revision ${revisionMax}`);
@@ -136,6 +145,23 @@ function readMoment(
     });
     return { revision, isPlace: stored.moment !== undefined };
   });
+}
+
+/** A wrong path or profile would give one cluster the items, and the secrets, of another. */
+function checkCluster(
+  { origin, clusterId }: Pick<BackupComparison, "origin" | "clusterId">,
+  { saved, placeId }: { readonly saved: string | undefined; readonly placeId: string | undefined },
+): void {
+  const id = placeId ?? saved?.slice(0, ID_DIGITS);
+  if (!id) return;
+  if (clusterId === undefined && (!origin || !saved || saved === origin)) return;
+  if (clusterId?.toLowerCase().startsWith(id)) return;
+  throw new CommandError(
+    clusterId === undefined
+      ? "the backup is of another cluster than this command uses, or from before a restore; " +
+        `if you mean that, add --cluster-id ${id}`
+      : `the backup is not of that cluster, but of ${id}`,
+  );
 }
 
 /** A lease that the caller may not use counts as ended, because no item could be put into it. */

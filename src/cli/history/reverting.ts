@@ -102,15 +102,26 @@ export async function revertFromBackup(
   const visit = async (one: Difference) => {
     if (await preview.add(one) && !dryRun) await held.add(one);
   };
+  const origin = await originOf(client);
   const { since, until, isPlace } = await runInterruptibly(
     context,
     "nothing was changed",
-    (signal) => compareWithBackup(context, client, { ...target, ...source, signal, visit }),
+    (signal) => compareWithBackup(context, client, { ...target, ...source, origin, signal, visit }),
   );
   const span = { ...source, since: isPlace ? since : undefined, until, conflicts };
   const shown = { ...how, preview, span, revision: since };
   await checkNoFolder(shown);
   if (hasWork(shown)) await writeHeld(shown);
+}
+
+/** The ID of the cluster. Nodes before 0.4.0 do not tell it. */
+async function originOf(client: KevaClient): Promise<string | undefined> {
+  try {
+    return (await client.endpoints()).origin;
+  } catch (error) {
+    if (error instanceof KevaError && error.status === 404) return undefined;
+    throw error;
+  }
 }
 
 /**

@@ -8,6 +8,7 @@ import { clientOf, textOf } from "../../client/real_client.ts";
 import { until } from "../../support/wait.ts";
 import { withLimits } from "../../support/with_limits.ts";
 import { type Transcript, world } from "../fake_context.ts";
+import { untilRegistered } from "../backup_on_disk.ts";
 import { withCluster } from "../machines.ts";
 import { BACKUPS, SimCluster } from "../../support/sim_cluster.ts";
 import { SimDisk } from "../../support/sim_disk.ts";
@@ -625,12 +626,11 @@ Deno.test("a revert from backups keeps later writes, but not a repetition of the
     while ((await client.put("app/c", "later")).revision < revisions[1]!);
     await client.put("app/a", "bad", { contentType: "" });
     await client.put("app/b", "later");
-    await keva(
-      `revert app/ --backup ${BACKUPS} --to ${revisions[0]} --from ${
-        revisions[1]
-      } --conflicts skip --yes`,
-      { disk },
-    );
+    const line = `revert app/ --backup ${BACKUPS} --to ${revisions[0]} --from ${
+      revisions[1]
+    } --conflicts skip --yes`;
+    const ofOther = /--cluster-id \w+/.exec((await keva(line, { disk })).stderr)?.[0];
+    await keva(`${line} ${ofOther}`, { disk });
     assert.equal(await itemsOf(client), "app/a=good app/b=later app/c=later");
     const late = await keva(
       `revert app/ --backup ${BACKUPS} --to ${revisions[0]} --from 2020-01-01T01:00Z --yes`,
@@ -684,3 +684,22 @@ Deno.test("a revert that stops half way saves the rest if the history has lost i
       await keva(/keva (import \S+)/.exec(stderr)?.[1] ?? assert.fail(stderr), { disk });
       assert.equal(await countOf(client), 70);
     })));
+
+Deno.test("a revert takes the backup of another cluster only if that is named", () =>
+  withKeva(async (keva, client) => {
+    await client.put("app/a", "old");
+    await untilRegistered(client);
+    const { chunks, origin = "" } = await client.backup();
+    const stdin = concat(await Array.fromAsync(chunks, (one) => one.slice()));
+    await client.put("app/a", "new");
+    const intercept = (url: string) =>
+      url.endsWith("/members/endpoints") ? Response.json({ origin: "other" }) : undefined;
+    const revert = (flags: string) =>
+      keva(`revert app/ --backup - --yes${flags}`, { stdin, intercept });
+    const flag = ` --cluster-id ${origin.slice(0, 8)}`;
+    assert.ok((await revert("")).stderr.endsWith(`if you mean that, add${flag}\n`));
+    assert.match((await revert(" --cluster-id 00000000")).stderr, /not of that cluster/);
+    assert.equal(await itemsOf(client), "app/a=new");
+    await revert(flag);
+    assert.equal(await itemsOf(client), "app/a=old");
+  }));
