@@ -115,5 +115,7 @@ export function tlsFailure(endpoint: Endpoint, failure: unknown): TlsFailure | n
  * certificate after the handshake, and some runtimes report only that the connection was closed.
  */
 export function clientCertificateHint({ scheme }: Endpoint): string {
-  return scheme === "https" ? "; perhaps the node does not accept the client certificate" : "";
+  return scheme === "https"
+    ? "; perhaps the node does not accept the client certificate, as after its expiry or revocation"
+    : "";
 }

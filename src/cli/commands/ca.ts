@@ -150,7 +150,7 @@ function revokeCommand(context: Context) {
       });
       context.stdout.write(revokedText(revoked));
       if (change.tokenId) printNotice(context, `revoked its token or invitation ${change.tokenId}`);
-      reportRevocation(context, change, "certificate");
+      reportRevocation(context, change, { what: "certificate", flags: options });
     });
 }
 

@@ -75,7 +75,7 @@ export function editCommand(context: Context) {
         throw new CommandError(
           `the draft is empty, so nothing was stored; for an empty value, run keva put ${
             printedKey(key)
-          } "" --empty`,
+          } ${['""', "--empty", ...connectionWords(flags)].join(" ")}`,
         );
       }
       draft.write(value);

@@ -1,14 +1,7 @@
 /** `keva export`: writes items as lines of JSON, or as configuration. */
 
 import { Argument } from "@commander-js/extra-typings";
-import {
-  asFolder,
-  CommandError,
-  DiskError,
-  printableText,
-  shellPath,
-  usageError,
-} from "../../base/mod.ts";
+import { asFolder, CommandError, DiskError, printableText, usageError } from "../../base/mod.ts";
 import { type Consistency, type KevaClient, KevaError, type Moment } from "../../client/mod.ts";
 import { isStandardOutput } from "../../host/mod.ts";
 import type { Context } from "../context.ts";
@@ -89,7 +82,7 @@ export function exportCommand(context: Context) {
       }
       // An import of these lines would put the keys of the neighbours back too.
       if (format === "jsonl" && given.length > 0) checkPrefixReach(given, options);
-      const prefix = format === "jsonl" || options.rawPrefix ? given : asFolder(given);
+      const prefix = format === "jsonl" ? given : asFolder(given);
       const named = file !== undefined && options.format === undefined && formatOfFile(file);
       if (named === "env" || named === "yaml" || named === "toml") {
         warn(context, `${file} gets lines of JSON; add --format ${named} for that format`);
@@ -137,11 +130,12 @@ async function exportItems(
 }
 
 /** Matches a prefix that was probably meant as a file name, as in `keva export all.jsonl`. */
-const FILE_NAME = /\.(?:jsonl?|ndjson|txt|csv|log|out|data|dump|bak|backup|gz|zst|zip)$/i;
+const FILE_NAME =
+  /^(?:~|\.{1,2})\/|\.(?:jsonl?|ndjson|txt|csv|log|out|data|dump|bak|backup|gz|zst|zip)$/i;
 
 function notAPrefix(text: string): string {
-  return `${printableText(text)} looks like a file; to write all items to it, run ` +
-    `keva export --file ${shellPath(text)}, and if it is a prefix, add a slash or --raw-prefix`;
+  return `${printableText(text)} looks like a file; to write to it, put --file before it, and if ` +
+    "it is a prefix, end it with a slash or add --raw-prefix";
 }
 
 type Job = ExportOptions & {

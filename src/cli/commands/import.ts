@@ -278,7 +278,7 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
   const named = formatAt(context, file);
   const notItems = () =>
     usageError(
-      `to store it as keys, name their prefix: keva import ${shellPath(file ?? "-")} --prefix app/`,
+      `to store ${shellPath(file ?? "-")} as keys, add their prefix, as in --prefix app/`,
     );
   if (named === "dir") throw notItems();
   const missing = "there are no items; name a file, or send them through a pipe";

@@ -18,6 +18,7 @@ import {
 } from "../../diagnosis/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
+import { connectionWords } from "../io/connection_flags.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 import { table } from "../io/table.ts";
 
@@ -55,7 +56,7 @@ export function statusCommand(context: Context) {
     .action(async (options) => {
       const client = await connect(context, options);
       const status = await client.status();
-      const assessment = new ClusterHealthSummary(status);
+      const assessment = new ClusterHealthSummary(status, connectionWords(options));
       const { problems, leader } = assessment;
       const text = options.json ? `${JSON.stringify(status)}\n` : describe(status, assessment);
       const isSummed = problems.length === 0 && !options.json;
@@ -105,8 +106,11 @@ function summary({ members }: ClusterStatus, leader: string): string {
 export class ClusterHealthSummary {
   readonly #status: ClusterStatus;
   readonly #diagnosis: Diagnosis;
+  readonly #flags: readonly string[];
 
-  constructor(status: ClusterStatus) {
+  /** `flags` are added to suggested commands that change the members. */
+  constructor(status: ClusterStatus, flags: readonly string[] = []) {
+    this.#flags = flags;
     this.#status = status;
     this.#diagnosis = diagnose(status);
   }
@@ -176,12 +180,14 @@ export class ClusterHealthSummary {
       ["wrongAddress", "fork", "answerLate"].includes(kind) && nodes[0] === id
     );
     if (cause !== undefined) return [`${cause.problem}. "keva doctor" says what to do.`];
+    const command = (verb: string) =>
+      ["keva member", verb, shellWord(id), ...this.#flags].join(" ");
     if (role === "joining") {
-      const remove = `"keva member remove ${shellWord(id)}"`;
-      return [`${id} has joined, but does not answer. Start it, or run ${remove}.`];
+      return [`${id} has joined, but does not answer. Start it, or run "${command("remove")}".`];
     }
-    const replace = `"keva member replace ${shellWord(id)}"`;
-    return [`${id} does not answer. Start it, or if its data is lost, run ${replace}.`];
+    return [
+      `${id} does not answer. Start it, or if its data is lost, run "${command("replace")}".`,
+    ];
   }
 }
 

@@ -5,8 +5,9 @@
  */
 
 import type { CommandUnknownOpts } from "@commander-js/extra-typings";
-import { hex, ignoreDiskError, usageError, utf8 } from "../../base/mod.ts";
+import { hex, usageError, utf8 } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
+import { withAbsolutePaths } from "../io/connection_flags.ts";
 import { Profiles } from "./profiles.ts";
 
 export const FLAGS_VARIABLE = "KEVA_INHERITED_FLAGS";
@@ -119,18 +120,12 @@ function isChosen({ env }: Context, given: InheritedFlags, group: Group): boolea
     .some(([name, variable]) => given[name as Name] !== undefined || variable in env);
 }
 
-/** The given flags of a group. Paths become absolute, because a script may change its directory. */
+/** The given flags of a group. */
 function flagsOf(context: Context, given: InheritedFlags, group: Group): Record<string, string> {
-  // Links stay, because a renewal may replace their targets.
-  const here = ignoreDiskError(() => context.ports.disk.resolve?.(".").path);
-  return Object.fromEntries(
-    Object.keys(group).flatMap((name) => {
-      const value = given[name as Name];
-      if (value === undefined) return [];
-      const isText = ["endpoints", "profile", "token"].includes(name);
-      const isKept = isText || here === undefined || /^([a-z]:)?[\\/]/i.test(value);
-      return [[name, isKept ? value : `${here}/${value}`]];
-    }),
+  const entries = Object.keys(group).map((name) => [name, given[name as Name]]);
+  return withAbsolutePaths(
+    context,
+    Object.fromEntries(entries.filter(([, value]) => value !== undefined)),
   );
 }
 

@@ -2,7 +2,7 @@
 
 import type { KevaClient } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import type { ConnectionFlags } from "../io/connection_flags.ts";
+import { type ConnectionFlags, withAbsolutePaths } from "../io/connection_flags.ts";
 import {
   type ClusterConnectionSettings,
   type ConnectOptions,
@@ -13,7 +13,7 @@ import {
 
 export type NamedCluster = { readonly client: KevaClient; readonly flags: ConnectionFlags };
 
-/** `flags` lead to the same cluster and credentials after the variables or the current profile change. */
+/** `flags` lead to the same cluster and credentials whatever variables, profile and directory are current. */
 export async function connectAndName(
   context: Context,
   options: ConnectOptions,
@@ -23,7 +23,7 @@ export async function connectAndName(
 }
 
 function flagsFor(
-  { env }: Context,
+  context: Context,
   target: ClusterConnectionSettings,
   given: ConnectOptions,
 ): ConnectionFlags {
@@ -34,12 +34,13 @@ function flagsFor(
   const workingDirectory = given.workingDirectory ??
     (mayName ? localNode?.workingDirectory : undefined);
   const profile = given.profile ?? (mayName ? used?.name : undefined);
-  const flags = { ...files, tokenFile: files.token, profile, workingDirectory };
   // A keva.toml may lead to a restored copy, which has the CA of the profile.
   const isNamed = workingDirectory !== undefined ||
     (profile !== undefined && target.endpoints.every((url) => used?.endpoints.includes(url)));
-  const mayChange = "KEVA_CONFIG_FILE" in env || (used ?? localNode) !== undefined;
-  if (!target.isGiven && (isNamed || !mayChange)) return flags;
-  const endpoints = given.endpoints ?? endpointsAsWritten(target).join();
-  return { ...flags, endpoints, cacert: files.cacert ?? stored.caFile };
+  const others = (target.isGiven || !isNamed) && {
+    endpoints: given.endpoints ?? endpointsAsWritten(target).join(),
+    cacert: files.cacert ?? stored.caFile,
+  };
+  const { token: tokenFile, ...tls } = files;
+  return withAbsolutePaths(context, { ...tls, tokenFile, profile, workingDirectory, ...others });
 }

@@ -121,7 +121,9 @@ export function openExportWriter(context: Context, path: string | undefined): Ex
   if (DEVICE.test(path)) {
     const name = printableText(path);
     throw usageError(
-      `--file needs a regular file, and ${name} is not one; use keva export > ${shellPath(path)}`,
+      `--file needs a regular file, and ${name} is not one; write > ${
+        shellPath(path)
+      } in its place`,
     );
   }
   try {

@@ -4,6 +4,7 @@ import { Option } from "@commander-js/extra-typings";
 import { shellWord } from "../../base/mod.ts";
 import type { TokenChange } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
+import { type ConnectionFlags, connectionWords } from "./connection_flags.ts";
 import { printNotice, reportUnconfirmedNodes } from "./messages.ts";
 
 export function revokeOwnOption() {
@@ -23,7 +24,7 @@ export function reportCreation(
 export function reportRevocation(
   context: Context,
   change: Partial<TokenChange> & Pick<TokenChange, "pending">,
-  what: "token" | "certificate",
+  { what, flags }: { readonly what: "token" | "certificate"; readonly flags: ConnectionFlags },
 ): void {
   const { name = "", rules = [], rulesOfName = [], pending, leases } = change;
   for (const rule of rules) printNotice(context, `removed the rule: ${rule}`);
@@ -32,7 +33,9 @@ export function reportRevocation(
   }
   reportUnconfirmedNodes(context, pending, `may still accept the ${what}`);
   if (leases === undefined) return;
-  const command = `keva lease revoke --owner ${shellWord(name)}`;
+  const command = ["keva lease revoke --owner", shellWord(name), ...connectionWords(flags)].join(
+    " ",
+  );
   printNotice(
     context,
     `its leases (${leases}) stay until they expire, and a ${what} that replaces it may ` +

@@ -1,6 +1,7 @@
 /** Repeats a run's connection flags in a command that it suggests, or that could change another cluster. */
 
-import { shellWord } from "../../base/mod.ts";
+import { ignoreDiskError, shellWord } from "../../base/mod.ts";
+import type { Context } from "../context.ts";
 
 const FLAGS = {
   endpoints: "--endpoints",
@@ -20,4 +21,19 @@ export function connectionWords(options: ConnectionFlags): string[] {
     const value = options[name as keyof typeof FLAGS];
     return value === undefined ? [] : [flag, shellWord(value)];
   });
+}
+
+/** For flags that are used later, maybe in another directory. Links stay, as their targets may change. */
+export function withAbsolutePaths<T extends Record<string, string | undefined>>(
+  { ports }: Context,
+  flags: T,
+): T {
+  const here = ignoreDiskError(() => ports.disk.resolve?.(".").path);
+  return Object.fromEntries(
+    Object.entries(flags).map(([name, value]) => {
+      const isText = ["endpoints", "profile", "token"].includes(name);
+      const isKept = isText || !value || here === undefined || /^([a-z]:)?[\\/]/i.test(value);
+      return [name, isKept ? value : `${here}/${value.replace(/^\.\//, "")}`];
+    }),
+  ) as T;
 }

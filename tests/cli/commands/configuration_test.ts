@@ -74,8 +74,8 @@ test("import stores nothing from an empty, wrong or unplaced file", async (t) =>
     ["--prefix app/ --format env", `${many}L=${long}`, /line 201: [^]*nothing was stored/],
     ["--prefix app/", "B=1\n", /say the format/],
     ["--prune", "", /say where the keys go/],
-    ["@/.env", "", /name their prefix: keva import \S+ --prefix/],
-    ["@", "", /name their prefix/],
+    ["@/.env", "", /add their prefix, as in --prefix/],
+    ["@", "", /add their prefix/],
     ["@/none --prefix app/", "", /no such file/i],
   ];
   for (const [line, stdin, message] of cases) {

@@ -143,7 +143,7 @@ Deno.test("export without matches succeeds, unless the prefix looks like a file"
     assert.match(plain.stderr, /^exported 0 items /);
     const { exit, stdout, stderr } = await on(cluster, ["export", "app.log"]);
     assert.deepEqual([exit, stdout], [2, ""]);
-    assert.match(stderr, /^keva: app\.log looks like a file; .*--file app\.log, /);
+    assert.match(stderr, /^keva: app\.log looks like a file; .*--file/);
   }));
 
 Deno.test("export makes no leased item permanent if the leases cannot be read", () =>
@@ -198,8 +198,7 @@ Deno.test("export reports a path that it cannot write to, and does not change it
   const cases = {
     [directory]: /^keva: cannot write [^:]*: Is a directory\n$/,
     [`${directory}/none/f`]: /^keva: cannot write [^:]*f: No such file or directory\n$/,
-    "/dev/null":
-      /^keva: --file needs a regular file, and \/dev\/null is not one; use keva export > \/dev/,
+    "/dev/null": /^keva: --file needs a regular file, and \/dev\/null is not one; write > \/dev/,
   };
   for (const [file, complaint] of Object.entries(cases)) {
     const { exit, stderr } = await exported(file);

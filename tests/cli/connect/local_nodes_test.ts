@@ -128,7 +128,9 @@ Deno.test("a command that finds two clusters names both, and asks neither", asyn
 Deno.test("a node that keva dev no longer lists is no second cluster", async () => {
   const files = {
     "./keva-data/keva.toml": LISTED,
-    "./keva-data/b/keva.toml": LISTED.replaceAll('"a"', '"b"'),
+    "./keva-data/b/keva.toml":
+      '[cluster]\nmay_found = false\n[keys]\nauthorized_keys = "/dev/null"\n' +
+      LISTED.replaceAll('"a"', '"localhost"'),
   };
   assert.equal(await asked({ files }), "http://a:2 -");
 });
@@ -181,6 +183,31 @@ Deno.test("a keva in a program does not follow a change of the current profile",
   assert.match(await asked({ files, env }, "status", "--profile", "far"), / of-ann$/);
 });
 
+Deno.test("a shell follows only its own change of the current profile", async () => {
+  const near = (PROFILE[`${FOLDER}/profiles/far.json`] as string).replaceAll("//far", "//near");
+  const { sent, options } = setUp({
+    files: { ...PROFILE, [`${FOLDER}/profiles/near.json`]: near },
+  });
+  const lines = ["delete a", "profile use near", "delete b"];
+  const readLine = () => {
+    writeFile(options.disk, `${FOLDER}/current`, "near\n");
+    return Promise.resolve(lines.shift() ?? null);
+  };
+  const overrides = { ...options.overrides, readLine };
+  const { stderr } = await keva(["shell"], { ...options, stdin: "terminal", overrides });
+  assert.equal(stderr.match(/was far when this program started/g)?.length, 1);
+  assert.equal(sent.at(-1), "https://near:1 of-ann");
+});
+
+Deno.test("the flags of an undo have absolute paths", async () => {
+  const { context } = world(setUp({ files: node("./keva-data/n1", "n1") }).options);
+  Object.assign(context.ports.disk, {
+    resolve: (path: string) => ({ path: path === "." ? "/here" : path, kind: "directory" }),
+  });
+  const { flags } = await connectAndName(context, { timeout: 1 });
+  assert.equal(flags.workingDirectory, "/here/keva-data/n1");
+});
+
 Deno.test("inherited flags reach every command, and yield only to what a script has chosen", async () => {
   const files = { ...PROFILE, [`${FOLDER}/current`]: "near\n", "/ro": "narrow", "/own": "its-own" };
   const outer = world(setUp({ files }).options).context;
@@ -230,7 +257,7 @@ Deno.test("the flags of an undo name the cluster and the credentials, whatever h
       },
       "--endpoints https://10.0.0.1:3801 --profile far",
     ],
-    [{ files: { "./keva.toml": LISTED } }, ""],
+    [{ files: { "./keva.toml": LISTED } }, "--endpoints a:2"],
   ];
   for (const [given, words] of cases) {
     const { flags } = await connectAndName(world(setUp(given).options).context, { timeout: 1 });

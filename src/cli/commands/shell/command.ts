@@ -3,7 +3,7 @@
 import type { Command } from "@commander-js/extra-typings";
 import { CommandError, EXIT_USAGE, ok, type Result, usageError } from "../../../base/mod.ts";
 import { analyzeCursorPosition } from "../../completion/cursor_context.ts";
-import { FLAGS_VARIABLE } from "../../connect/inherited_flags.ts";
+import { FLAGS_VARIABLE, variableWithFlags } from "../../connect/inherited_flags.ts";
 import type { Context } from "../../context.ts";
 import { readLines } from "../../io/lines.ts";
 import { clientCommand } from "../../io/options.ts";
@@ -31,6 +31,7 @@ const LINE_BYTES_MAX = 16 * 1024 * 1024;
 const ENDING = ["exit", "quit"];
 /** Commands that `keva shell` refuses: they run until stopped, or start other programs. */
 const EXCLUDED = ["serve", "init", "dev", "shell", "lock", "elect", "run", "edit", "ui"];
+const CHOOSES_PROFILE = /^(login|profile (use|remove)) /;
 
 type Run = (context: Context) => Promise<number>;
 
@@ -49,16 +50,15 @@ export function shellCommand(context: Context, runCommand: Run) {
         throw usageError('the shell cannot start programs; run "keva watch" outside of it');
       };
       const shellClientFor = await followMembers({ ...context, env, shellFlags });
-      const runLine = (words: readonly string[]) =>
-        runCommand({
-          ...context,
-          env,
-          shellFlags,
-          stdin,
-          findProgram,
-          shellClientFor,
-          args: words,
-        });
+      const ofLines = { ...context, shellFlags, stdin, findProgram, shellClientFor };
+      // With this variable, a line fails if another terminal has changed the current profile.
+      const pin = () => variableWithFlags({ ...context, env }, {});
+      let pinned = pin();
+      const runLine = async (args: readonly string[]) => {
+        const exitCode = await runCommand({ ...ofLines, env: { ...env, ...pinned }, args });
+        if (exitCode === 0 && CHOOSES_PROFILE.test(args.join(" "))) pinned = pin();
+        return exitCode;
+      };
       if (!context.stdin.isTerminal) return await piped(context, runLine);
       await interactive(context, runLine, command.parent as unknown as Command);
     });

@@ -207,7 +207,7 @@ function revokeCommand(context: Context) {
       for (const { id } of revoked.certificates ?? []) {
         printNotice(context, `revoked its certificate ${id}`);
       }
-      reportRevocation(context, revoked, "token");
+      reportRevocation(context, revoked, { what: "token", flags: options });
     });
 }
 
