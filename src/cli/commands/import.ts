@@ -71,7 +71,7 @@ only what differs is written: in one transaction, if it has at most ${limits.ope
 Without --prefix, FILE has items as "keva export" writes them: objects with key or key64, value or
 value64 (base64), contentType and expiresMs. The output of "keva list --values --json", "etcdctl get
 --prefix '' -w json" and "consul kv export" is accepted too. Items are stored one by one, over existing
-ones. One that has expired is deleted at once, so its key is gone. No item that expires replaces a key
+ones. One that has expired is left out. No item that expires replaces a key
 with a lease. One that names a lease is left out if that has ended.
 
 An input without keys is refused. Without a terminal, --dry-run prints values only with --values.
@@ -299,9 +299,9 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
   const put = async ({ key, value, ...about }: ExportedItem, place: string) => {
     // An export or a backup shows a lock or a registration as an item that expires.
     if (about.expiresMs !== undefined && await hasLease(client, key)) return held++;
-    const isExpired = (about.expiresMs ?? Infinity) <= context.ports.clock.wallTime();
-    if (isExpired) expired++;
-    if (dryRun) return items.push({ key, value, ...about, place, isExpired });
+    // It would be deleted at once, and with it the item that its key has now.
+    if ((about.expiresMs ?? Infinity) <= context.ports.clock.wallTime()) return expired++;
+    if (dryRun) return items.push({ key, value, ...about, place });
     folder = sharedFolder(folder ?? key, key);
     leased ||= about.lease !== undefined;
     plan = await (planning ??= planUndo(context, client));
@@ -336,6 +336,7 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
     throw withUndo(error, target(), importer.doubtful > 0 ? inDoubt(written, plan) : written);
   }
   if (!importer.hasBegun) throw new CommandError(emptyInputText(file));
+  if (expired > 0) printNotice(context, `left out, because expired: ${itemCountText(expired)}`);
   if (held > 0) {
     warn(
       context,
@@ -353,13 +354,7 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
     return await importChanges(context, source, { ...options, client, flags, under: EMPTY });
   }
   warnOfEndedLeases(context, importer.leaseEnded);
-  if (expired > 0) {
-    warn(
-      context,
-      `expired, and so deleted with what their keys had before: ${itemCountText(expired)}`,
-    );
-  }
-  context.stdout.write(`stored ${itemCountText(counter.items - held)}\n`);
+  context.stdout.write(`stored ${itemCountText(counter.items - held - expired)}\n`);
   if (await checkUndoKept(context, client, { plan, first: written.first })) {
     printUndo(context, target(), written);
   }

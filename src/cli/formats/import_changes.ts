@@ -28,8 +28,6 @@ export type SourceItem = Stored & {
   readonly place: string;
   readonly lease?: string | undefined;
   readonly expiresMs?: number | undefined;
-  /** Storing it has the effect of deleting its key. */
-  readonly isExpired?: boolean;
 };
 
 export type ImportSource = {
@@ -90,8 +88,7 @@ export async function compare(
         replacedType: contentType,
         before: dryRun ? value : undefined,
       };
-      if (item?.isExpired) changes.set(name, change);
-      else if (item !== undefined) {
+      if (item !== undefined) {
         const hasSameEnd = lease === item.lease &&
           (lease !== undefined || expiresMs === item.expiresMs);
         const next = { ...item, ...value && source.replacementOf({ value, contentType }, item) };
@@ -109,7 +106,7 @@ export async function compare(
     // A caller that may only write stores every item.
     if (prune || dryRun || !(error instanceof KevaError && error.status === 403)) throw error;
   }
-  return { changes: inOrder(changes).filter(({ item }) => !item?.isExpired), unchanged, leased };
+  return { changes: inOrder(changes), unchanged, leased };
 }
 
 function inOrder(changes: ReadonlyMap<string, Change>): Change[] {

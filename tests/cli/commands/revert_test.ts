@@ -278,19 +278,14 @@ Deno.test("on an older node, the undo of an import says so if others have writte
     assert.match(stderr, /^to undo revisions \d+ to \d+, including what others changed/);
   }));
 
-Deno.test("an import says beforehand and afterwards that expired items delete their keys", () =>
+Deno.test("an import leaves out expired items, and their keys alone", () =>
   withKeva(async (keva, client) => {
     await client.put("a", "live");
     const stdin = ["a", "b"].map((key) => `{"key":"${key}","value":"1","expiresMs":1}\n`).join("");
-    assert.match(
-      (await keva("import --dry-run", { stdin })).stdout,
-      /^- a\n0 added, 0 changed, 1 deleted/,
-    );
-    const imported = await keva("import", { stdin });
-    assert.match(imported.stderr, /expired, and so deleted .*: 2 items/);
-    await until("the items have expired", async () => await itemsOf(client) === "");
-    await keva(commandIn(imported).replace("revert", "revert --yes"));
-    assert.equal(await itemsOf(client), "a=live");
+    assert.match((await keva("import --dry-run", { stdin })).stdout, /^0 added, 0 changed, 0 del/);
+    const { stdout, stderr } = await keva("import", { stdin });
+    assert.deepEqual([stdout, await itemsOf(client)], ["stored 0 items\n", "a=live"]);
+    assert.match(stderr, /left out, because expired: 2 items/);
   }));
 
 Deno.test("the dry run of an import compares and shows lifetimes and leases", () =>
@@ -459,15 +454,27 @@ Deno.test("an import whose only write is in doubt prints an undo that keeps late
     assert.equal(await itemsOf(client), "app/b=other");
   }));
 
-Deno.test("an import of expired items spares leased keys, and its undo keeps later writes", () =>
+Deno.test("an import of items that expire spares leased keys", () =>
   withKeva(async (keva, client) => {
     await client.put("app/a", "up", { lease: (await client.grantLease(600_000)).id });
-    await client.put("app/b", "old");
-    const imported = await keva("import", { stdin: linesOf("ab", { expiresMs: 1 }) });
-    await until("the expiry", async () => await itemsOf(client) === "app/a=up");
+    const { stdout } = await keva("import", { stdin: linesOf("ab", { expiresMs: 4e12 }) });
+    assert.deepEqual([stdout, (await client.get("app/a"))?.text()], ["stored 1 item\n", "up"]);
+  }));
+
+/** Replaces app/a by an item that has expired, and returns the command that undoes this. */
+async function expireByMistake(client: KevaClient): Promise<string> {
+  await client.put("app/a", "old");
+  const { revision } = await client.put("app/a", "wrong", { expiresMs: 1 });
+  return `revert app/ --to ${revision - 1} --from ${revision} --conflicts skip --yes`;
+}
+
+Deno.test("the undo of an item that has expired keeps later writes", () =>
+  withKeva(async (keva, client) => {
+    const undo = await expireByMistake(client);
+    await until("the expiry", async () => await itemsOf(client) === "");
     await client.put("app/c", "other");
-    await keva(`${commandIn(imported)} --yes`);
-    assert.equal(await itemsOf(client), "app/a=up app/b=old app/c=other");
+    await keva(undo);
+    assert.equal(await itemsOf(client), "app/a=old app/c=other");
   }));
 
 Deno.test("diff and revert take a prefix from a backup, and leave running programs alone", () =>
@@ -580,11 +587,10 @@ Deno.test("a revert in parts completes if its result fits the quota", () =>
 
 Deno.test("a key that was written and deleted after a wrong item has expired stays deleted", () =>
   withKeva(async (keva, client) => {
-    await client.put("app/a", "old");
-    const imported = await keva("import", { stdin: linesOf("a", { expiresMs: 1 }) });
+    const undo = await expireByMistake(client);
     await client.put("app/a", "later");
     await client.delete("app/a");
-    assert.match((await keva(`${commandIn(imported)} --yes`)).stdout, /Skipped 1 key/);
+    assert.match((await keva(undo)).stdout, /Skipped 1 key/);
   }));
 
 Deno.test("a delete whose answer is lost prints its undo", () =>
