@@ -52,7 +52,11 @@ function read(text: string, { document, warn }: FileOptions): Tree | undefined {
   }
   const documents = document === undefined ? all : all.slice(document - 1, document);
   const [error] = documents.flatMap(({ errors }) => errors);
-  if (error) throw new FormatError(lineAt(error.pos[0]), `it is not valid YAML: ${error.message}`);
+  if (error) {
+    // After a colon, the parser quotes the text, which may be a password.
+    const [reason] = error.message.split(/(?<=\w): /);
+    throw new FormatError(lineAt(error.pos[0]), `it is not valid YAML: ${reason}`);
+  }
   const [first, second] = documents.flatMap(({ contents }) =>
     contents === null || contents.range[0] === contents.range[1] ? [] : contents
   );
@@ -90,7 +94,7 @@ class Reader {
   #expand(node: ParsedNode, name: string): Tree {
     const anchor = this.#anchors.get(name);
     if (anchor === undefined) {
-      this.#fail(node, `*${name} refers to no earlier anchor; put it in quotes if it is text`);
+      this.#fail(node, "a * refers to no earlier anchor; put the value in quotes if it is text");
     }
     this.#bytes += anchor.bytes;
     if (this.#bytes <= limits.configurationBytesMax) return anchor.tree;
@@ -100,8 +104,8 @@ class Reader {
   #contentOf(node: Exclude<ParsedNode, { type?: undefined; source: string }>): Tree {
     const { tag } = node;
     if (tag !== undefined && !STANDARD_TAG.test(tag)) {
-      const name = tag.replace("tag:yaml.org,2002:", "!!");
-      this.#fail(node, `the tag ${name} cannot be stored; remove it, or put the value in quotes`);
+      // Errors do not repeat the text, which may be a password without quotes.
+      this.#fail(node, "a tag (!) cannot be stored; remove it, or put the value in quotes");
     }
     if (isMap(node)) return this.#mappingOf(node);
     if (!isScalar(node)) return { kind: "list", items: node.items.map((one) => this.treeOf(one)) };
