@@ -3,6 +3,7 @@
 import { Argument, Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { limits, printableText, usageError } from "../../base/mod.ts";
 import type { CertificateList, CertificateView, Rotation } from "../../client/mod.ts";
+import { connectAndName } from "../connect/named_cluster.ts";
 import type { Context } from "../context.ts";
 import { reportCreation, reportRevocation, revokeOwnOption } from "../io/access_change.ts";
 import { connect } from "../connect/connect.ts";
@@ -144,13 +145,13 @@ function revokeCommand(context: Context) {
     .addOption(timeoutOption())
     .addHelpText("after", REVOKE_EPILOGUE)
     .action(async (nameOrId, options) => {
-      const client = await connect(context, options);
+      const { client, flags } = await connectAndName(context, options);
       const { revoked, ...change } = await client.revokeCertificate(nameOrId, {
         keepAdmin: !options.force,
       });
       context.stdout.write(revokedText(revoked));
       if (change.tokenId) printNotice(context, `revoked its token or invitation ${change.tokenId}`);
-      reportRevocation(context, change, { what: "certificate", flags: options });
+      reportRevocation(context, change, { what: "certificate", flags });
     });
 }
 

@@ -8,14 +8,11 @@ import {
   expiredCertificatesFinding,
   type Finding,
 } from "../../diagnosis/mod.ts";
+import { flagsForAdvice } from "../connect/named_cluster.ts";
 import type { Context } from "../context.ts";
 import { describeError, QuietExit } from "../error.ts";
 import { fetchStatusFromAllNodes } from "../connect/ask_all_nodes.ts";
-import {
-  type ClusterConnectionSettings,
-  type ConnectOptions,
-  resolveConnectionSettings,
-} from "../connect/connect.ts";
+import { type ClusterConnectionSettings, resolveConnectionSettings } from "../connect/connect.ts";
 import { connectionWords } from "../io/connection_flags.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 
@@ -57,9 +54,11 @@ export function doctorCommand(context: Context) {
     .addOption(timeoutOption().default(TIMEOUT_SECONDS))
     .addHelpText("after", EPILOGUE)
     .action(async (options) => {
-      const found = await resolveConnectionSettings(context, options)
-        .then((target) => examine(context, target)).catch((error) => unknown(context, error));
-      const report = { ...found, findings: found.findings.map((one) => forUser(one, options)) };
+      const report = await resolveConnectionSettings(context, options).then(async (target) => {
+        const found = await examine(context, target);
+        const flags = connectionWords(flagsForAdvice(context, target, options));
+        return { ...found, findings: found.findings.map((one) => forUser(one, flags)) };
+      }).catch((error) => unknown(context, error));
       const verdict = verdictOf(report);
       context.stdout.write(
         options.json ? `${JSON.stringify({ verdict, ...report })}\n` : reportText(report),
@@ -115,10 +114,9 @@ function unknown(context: Context, error: unknown): never {
 }
 
 /** Adds this run's connection flags to the command that a finding suggests. */
-function forUser({ brief: _, ...finding }: Finding, options: ConnectOptions): Finding {
+function forUser({ brief: _, ...finding }: Finding, flags: readonly string[]): Finding {
   const isLocal = finding.kind === "notDirect" || finding.kind === "fork";
   if (!finding.command?.startsWith("keva ") || isLocal) return finding;
-  const flags = connectionWords(options);
   return { ...finding, command: printableText([finding.command, ...flags].join(" ")) };
 }
 

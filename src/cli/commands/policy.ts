@@ -192,7 +192,8 @@ async function checkSomebodyIsDenied(client: KevaClient, rule: Rule): Promise<vo
 
 async function hasCredential(client: KevaClient, subject: string): Promise<boolean> {
   if (subject.startsWith(roleSubject(""))) {
-    return (await client.tokens()).some(({ roles }) => roles.map(roleSubject).includes(subject));
+    const holders = [...await client.tokens(), ...await client.userInvitations()];
+    return holders.some(({ roles }) => roles.map(roleSubject).includes(subject));
   }
   return (await client.testPolicy({ name: subject, action: "inspect" })).credentials?.length !== 0;
 }

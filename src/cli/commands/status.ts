@@ -17,7 +17,8 @@ import {
   versionOf,
 } from "../../diagnosis/mod.ts";
 import type { Context } from "../context.ts";
-import { connect } from "../connect/connect.ts";
+import { connectTo, resolveConnectionSettings } from "../connect/connect.ts";
+import { flagsForAdvice } from "../connect/named_cluster.ts";
 import { connectionWords } from "../io/connection_flags.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 import { table } from "../io/table.ts";
@@ -54,9 +55,10 @@ export function statusCommand(context: Context) {
     .addOption(timeoutOption())
     .addHelpText("after", EPILOGUE)
     .action(async (options) => {
-      const client = await connect(context, options);
-      const status = await client.status();
-      const assessment = new ClusterHealthSummary(status, connectionWords(options));
+      const target = await resolveConnectionSettings(context, options);
+      const status = await connectTo(context, target).status();
+      const flags = connectionWords(flagsForAdvice(context, target, options));
+      const assessment = new ClusterHealthSummary(status, flags);
       const { problems, leader } = assessment;
       const text = options.json ? `${JSON.stringify(status)}\n` : describe(status, assessment);
       const isSummed = problems.length === 0 && !options.json;

@@ -27,6 +27,9 @@ const IDENTITY = {
   key: "KEVA_KEY",
 };
 
+/** No profile can have this name. */
+const NO_PROFILE = "(none)";
+
 type Group = Readonly<Record<string, string>>;
 type Name = keyof (typeof CLUSTER & typeof TRUST & typeof IDENTITY);
 export type InheritedFlags = { readonly [name in Name]?: string | undefined };
@@ -39,15 +42,23 @@ type Handed = {
   readonly current?: string | undefined;
 };
 
-/** The variable for a program, to be made when the command starts. It contains no secret. */
-export function variableWithFlags(context: Context, given: InheritedFlags): Record<string, string> {
+/**
+ * The variable for a program, to be made when the command starts. It contains no secret. A script may
+ * log in for the first time, so only `keva shell`, which notices that, asks to keep having no profile.
+ */
+export function variableWithFlags(
+  context: Context,
+  given: InheritedFlags,
+  { keepsNoProfile = false } = {},
+): Record<string, string> {
   const flags = {
     ...flagsOf(context, given, { ...CLUSTER, ...TRUST, ...IDENTITY }),
     // A token is never stored here: only the name of the variable that has it, or else nothing.
     ...given.token !== undefined &&
       { token: given.token === context.env[IDENTITY.token] ? IDENTITY.token : "" },
   };
-  const current = impliedProfile(context, given);
+  const implied = impliedProfile(context, given);
+  const current = implied === NO_PROFILE && !keepsNoProfile ? undefined : implied;
   if (Object.keys(flags).length === 0 && !current && !(FLAGS_VARIABLE in context.env)) return {};
   const hashes = [CLUSTER, TRUST, IDENTITY].map((group) => hashOf(context, group));
   return { [FLAGS_VARIABLE]: JSON.stringify({ flags, hashes, current } satisfies Handed) };
@@ -133,7 +144,7 @@ function flagsOf(context: Context, given: InheritedFlags, group: Group): Record<
 function impliedProfile(context: Context, given: InheritedFlags): string | undefined {
   return isChosen(context, given, CLUSTER) || context.configDirectory === undefined
     ? undefined
-    : new Profiles(context).current;
+    : new Profiles(context).current ?? NO_PROFILE;
 }
 
 function hashOf({ env, emptyVariables, ports }: Context, group: Group): string {

@@ -22,6 +22,19 @@ export async function connectAndName(
   return { client: connectTo(context, target), flags: flagsFor(context, target, options) };
 }
 
+/** Variables that may be set for one command only. `keva shell` sets them too. */
+const NAMING = ["ENDPOINTS", "PROFILE", "CONFIG_FILE", "WORKING_DIRECTORY"];
+
+/** The flags for advice, which is followed at once, and so finds a cluster that was not named again. */
+export function flagsForAdvice(
+  context: Context,
+  target: ClusterConnectionSettings,
+  given: ConnectOptions,
+): ConnectionFlags {
+  const isNamed = NAMING.some((name) => `KEVA_${name}` in context.env);
+  return isNamed ? flagsFor(context, target, given) : given;
+}
+
 function flagsFor(
   context: Context,
   target: ClusterConnectionSettings,
@@ -29,7 +42,7 @@ function flagsFor(
 ): ConnectionFlags {
   const { files = {}, stored = {}, localNode } = target;
   const used = stored.profile?.read();
-  // A token is never printed, and --profile or -w would put a stronger one in its place.
+  // A token is never printed, and --profile, -w or --cert would replace the one in KEVA_TOKEN.
   const mayName = target.token === undefined || (stored.token ?? files.token) !== undefined;
   const workingDirectory = given.workingDirectory ??
     (mayName ? localNode?.workingDirectory : undefined);
@@ -41,6 +54,8 @@ function flagsFor(
     endpoints: given.endpoints ?? endpointsAsWritten(target).join(),
     cacert: files.cacert ?? stored.caFile,
   };
-  const { token: tokenFile, ...tls } = files;
+  const { cert, key } = mayName ? files : given;
+  const tls = { cacert: files.cacert, cert, key };
+  const tokenFile = files.token;
   return withAbsolutePaths(context, { ...tls, tokenFile, profile, workingDirectory, ...others });
 }

@@ -65,7 +65,7 @@ laptopTest(
     assert.match(await ok("lease list --owner b"), /^ID +TTL +LEFT +OWNER\n0+3 .* b$/);
     assert.match(await laptop.fails("lease list --owner b --token-file a".split(" ")), /"inspect"/);
     assert.match(await laptop.fails("lease revoke --owner b --token-file a".split(" ")), /"admin"/);
-    const { stderr } = await laptop.keva(["token", "revoke", "a", "--profile", "keva"]);
+    const { stderr } = await laptop.keva(["token", "revoke", "a"]);
     const [, command = ""] =
       /its leases \(2\) stay .*if it was stolen, "keva (.*)" ends them/.exec(stderr) ?? [];
     assert.match(command, /--profile keva$/);

@@ -37,7 +37,10 @@ laptopTest("a rule that denies an unknown name or role is refused", async ({ clu
   }
   await laptop.ok(["policy", "add", "g, soon, role:given"]);
   await laptop.ok(["token", "create", "ci", "--role", "held"]);
-  for (const name of ["ann", "soon", "role:given", "role:held"]) await laptop.ok(deny(name));
+  await laptop.ok(["token", "invite", "bob", "--role", "guest"]);
+  for (const name of ["ann", "soon", "role:given", "role:held", "role:guest"]) {
+    await laptop.ok(deny(name));
+  }
   await laptop.ok([...deny("web"), "--force"]);
   await laptop.ok(["token", "create", "web", "--prefix", "*"]);
 });

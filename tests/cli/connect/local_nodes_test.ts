@@ -5,7 +5,7 @@ import { type Disk, DiskError, ok, utf8 } from "../../../src/base/mod.ts";
 import { resolveConnectionSettings } from "../../../src/cli/connect/connect.ts";
 import { connectionWords } from "../../../src/cli/io/connection_flags.ts";
 import { variableWithFlags } from "../../../src/cli/connect/inherited_flags.ts";
-import { connectAndName } from "../../../src/cli/connect/named_cluster.ts";
+import { connectAndName, flagsForAdvice } from "../../../src/cli/connect/named_cluster.ts";
 import type { Context } from "../../../src/cli/mod.ts";
 import { encodeRegistry } from "../../../src/members/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
@@ -197,6 +197,32 @@ Deno.test("a shell follows only its own change of the current profile", async ()
   const { stderr } = await keva(["shell"], { ...options, stdin: "terminal", overrides });
   assert.equal(stderr.match(/was far when this program started/g)?.length, 1);
   assert.equal(sent.at(-1), "https://near:1 of-ann");
+});
+
+Deno.test("a shell without a profile does not follow the login of another terminal", async () => {
+  const { [`${FOLDER}/current`]: current = "", ...files } = PROFILE;
+  const { options } = setUp({ files });
+  const lines = ["delete a"];
+  const readLine = () => {
+    writeFile(options.disk, `${FOLDER}/current`, current);
+    return Promise.resolve(lines.shift() ?? null);
+  };
+  const overrides = { ...options.overrides, readLine };
+  const { stderr } = await keva(["shell"], { ...options, stdin: "terminal", overrides });
+  assert.match(stderr, /the current profile was \(none\)/);
+});
+
+Deno.test("advice names a cluster that a variable has named, and an undo keeps its token", async () => {
+  const files = { ...PROFILE, "/web.pem": "" };
+  const wordsFor = async (env: Texts) => {
+    const { context } = world(setUp({ files, env }).options);
+    const target = await resolveConnectionSettings(context, { timeout: 1 });
+    return connectionWords(flagsForAdvice(context, target, { timeout: 1 })).join(" ");
+  };
+  assert.equal(await wordsFor({}), "");
+  assert.equal(await wordsFor({ KEVA_PROFILE: "far" }), "--profile far");
+  const both = { KEVA_TOKEN: "own", KEVA_CERT: "/web.pem", KEVA_KEY: "/web.pem" };
+  assert.equal(await wordsFor({ KEVA_PROFILE: "far", ...both }), "--endpoints https://far:1");
 });
 
 Deno.test("the flags of an undo have absolute paths", async () => {

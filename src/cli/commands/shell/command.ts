@@ -52,7 +52,7 @@ export function shellCommand(context: Context, runCommand: Run) {
       const shellClientFor = await followMembers({ ...context, env, shellFlags });
       const ofLines = { ...context, shellFlags, stdin, findProgram, shellClientFor };
       // With this variable, a line fails if another terminal has changed the current profile.
-      const pin = () => variableWithFlags({ ...context, env }, {});
+      const pin = () => variableWithFlags({ ...context, env }, {}, { keepsNoProfile: true });
       let pinned = pin();
       const runLine = async (args: readonly string[]) => {
         const exitCode = await runCommand({ ...ofLines, env: { ...env, ...pinned }, args });

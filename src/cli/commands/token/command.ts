@@ -10,6 +10,7 @@ import {
   utf8,
 } from "../../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../../client/mod.ts";
+import { connectAndName } from "../../connect/named_cluster.ts";
 import type { Context } from "../../context.ts";
 import {
   type ClusterConnectionSettings,
@@ -201,13 +202,13 @@ function revokeCommand(context: Context) {
     .addOption(timeoutOption())
     .addHelpText("after", REVOKE_EPILOGUE)
     .action(async (nameOrId, options) => {
-      const client = await connect(context, options);
+      const { client, flags } = await connectAndName(context, options);
       const revoked = await client.revokeToken(nameOrId, { keepAdmin: !options.force });
       context.stdout.write(`revoked ${printableText(revoked.name)}\n`);
       for (const { id } of revoked.certificates ?? []) {
         printNotice(context, `revoked its certificate ${id}`);
       }
-      reportRevocation(context, revoked, { what: "token", flags: options });
+      reportRevocation(context, revoked, { what: "token", flags });
     });
 }
 
