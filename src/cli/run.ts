@@ -14,6 +14,7 @@ import { inheritFlags } from "./connect/inherited_flags.ts";
 import type { Context } from "./context.ts";
 import { describeError, formatUsageError, QuietExit, withoutPrivateKeys } from "./error.ts";
 import { ALIASES } from "./io/aliases.ts";
+import { refuseSecondValues } from "./io/unset_values.ts";
 
 type Make = (context: Context) => unknown;
 type Loaders = Readonly<Record<string, () => Promise<Make>>>;
@@ -340,6 +341,7 @@ function forAll(command: Command, visit: (command: Command) => void): void {
 
 /** Makes Commander throw instead of exiting, and sends its output to the context. */
 function setUp(command: Command, context: Context): void {
+  refuseSecondValues(command);
   command.helpOption("-h, --help", "print help").exitOverride().configureOutput({
     writeOut: (text) => context.stdout.write(text),
     writeErr: (text) => context.stderr.write(text, "error"),

@@ -18,7 +18,7 @@ import {
   timeoutOption,
 } from "../io/options.ts";
 import { failIfPartial } from "../io/partial.ts";
-import { checkPrefixReach, isFolder, rawPrefixOption } from "../io/prefix_reach.ts";
+import { checkPrefixReach, hasKeys, isFolder, rawPrefixOption } from "../io/prefix_reach.ts";
 import { checkUndoFits, planUndo, type UndoPlan, type UndoScope } from "../history/undo_plan.ts";
 
 const EPILOGUE = `
@@ -86,23 +86,15 @@ export function deleteCommand(context: Context) {
       const key = parseKey(text, options);
       const client = await connect(context, options);
       const answer = await client.delete(key, clientWriteOptions(options));
-      if (!answer.existed && isFolder(key)) await checkNoFolder(client, key);
+      if (!answer.existed && isFolder(key) && await hasKeys(client, { prefix: key })) {
+        throw new CommandError(
+          `there is no key ${printedKey(key)}, so nothing was deleted; ` +
+            "add --prefix to delete the keys under it",
+        );
+      }
       const words = answer.existed ? "deleted" : "there was nothing to delete";
       context.stdout.write(`${options.json ? JSON.stringify(answer) : words}\n`);
     });
-}
-
-/** Fails if there are keys under `prefix`, which the user has probably meant. */
-async function checkNoFolder(client: KevaClient, prefix: Uint8Array): Promise<void> {
-  const first = await client.list({ prefix, limit: 1, onPartial: () => {} }).next().catch(() =>
-    null
-  );
-  if (first?.done !== false) return;
-  throw new CommandError(
-    `there is no key ${
-      printedKey(prefix)
-    }, so nothing was deleted; add --prefix to delete the keys under it`,
-  );
 }
 
 async function checkUndo(

@@ -1,7 +1,15 @@
 /** `keva export`: writes items as lines of JSON, or as configuration. */
 
 import { Argument } from "@commander-js/extra-typings";
-import { asFolder, CommandError, DiskError, printableText, usageError } from "../../base/mod.ts";
+import {
+  asFolder,
+  CommandError,
+  concat,
+  DiskError,
+  printableText,
+  usageError,
+  utf8,
+} from "../../base/mod.ts";
 import { type Consistency, type KevaClient, KevaError, type Moment } from "../../client/mod.ts";
 import { isStandardOutput } from "../../host/mod.ts";
 import type { Context } from "../context.ts";
@@ -25,6 +33,8 @@ import {
   allKeysOption,
   checkPrefixGiven,
   checkPrefixReach,
+  hasKeys,
+  isFolder,
   rawPrefixOption,
 } from "../io/prefix_reach.ts";
 
@@ -80,8 +90,6 @@ export function exportCommand(context: Context) {
       if (file === undefined && !options.rawPrefix && FILE_NAME.test(text)) {
         throw usageError(notAPrefix(text));
       }
-      // An import of these lines would put the keys of the neighbours back too.
-      if (format === "jsonl" && given.length > 0) checkPrefixReach(given, options);
       const prefix = format === "jsonl" ? given : asFolder(given);
       const named = file !== undefined && options.format === undefined && formatOfFile(file);
       if (named === "env" || named === "yaml" || named === "toml") {
@@ -101,6 +109,7 @@ type ExportOptions = ConnectOptions & {
   readonly format: Format;
   readonly separator?: string | undefined;
   readonly partial?: true | undefined;
+  readonly rawPrefix?: true | undefined;
   readonly consistency: Consistency;
   readonly revision?: Moment | "now" | undefined;
 };
@@ -115,6 +124,11 @@ async function exportItems(
   const counter = new ProgressCounter(context, { verb: "exported" });
   try {
     const client = await connect(context, options);
+    // An import of these lines would put the keys of the folder's neighbours back too.
+    if (format === "jsonl" && !isFolder(prefix) && !options.rawPrefix) {
+      const folder = { prefix: concat([prefix, utf8("/")]), consistency: options.consistency };
+      if (await hasKeys(client, { ...folder, signal })) checkPrefixReach(prefix, {});
+    }
     const [job, at] = [{ ...options, context, sink, counter, signal }, options.revision];
     const revision = at === undefined || at === "now"
       ? await writeWatched(client, job) ?? await writeListed(client, undefined, job)

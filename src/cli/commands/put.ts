@@ -160,6 +160,9 @@ async function readValue(
   if (argument !== undefined) {
     // An empty argument is usually a variable that was not set.
     if (argument === "" && !empty) throw usageError("the value is empty; to store it, add --empty");
+    if (argument === "-" && !context.args.includes("--")) {
+      throw usageError("for standard input, write --file -; for the value -, write -- before it");
+    }
     if (!argument.isWellFormed()) throw usageError("the value is not valid text; use --file");
     return { value: utf8(argument), contentType: TEXT_TYPE };
   }

@@ -1,6 +1,10 @@
-/** Refuses what an unset shell variable leaves of a flag's value: nothing, or the next flag. */
+/** Refuses slips in the values of flags: nothing or the next flag after an unset variable, or two. */
 
-import type { CommandUnknownOpts, Option } from "@commander-js/extra-typings";
+import {
+  type CommandUnknownOpts,
+  InvalidArgumentError,
+  type Option,
+} from "@commander-js/extra-typings";
 import { usageError } from "../../base/mod.ts";
 
 const MAY_BE_EMPTY = new WeakSet<object>();
@@ -26,5 +30,19 @@ export function checkFlagValues(command: CommandUnknownOpts): void {
         throw usageError(`${option.long} has no value before the next flag; give it one`);
       }
     }
+  }
+}
+
+/** These say what a command works on. With other flags, the last one wins, as a script may expect. */
+const SINGLE_FLAGS = ["--prefix", "--file", "--profile"];
+
+/** Makes a second value of such a flag an error, unless the flag collects its values. */
+export function refuseSecondValues({ options }: CommandUnknownOpts): void {
+  for (const option of options) {
+    if (!option.required || option.parseArg || !SINGLE_FLAGS.includes(option.long ?? "")) continue;
+    option.argParser((value, earlier: string | undefined) => {
+      if ((earlier ?? value) === value) return value;
+      throw new InvalidArgumentError("Give this flag only once.");
+    });
   }
 }

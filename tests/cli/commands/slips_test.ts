@@ -52,6 +52,10 @@ test("a slip is refused before anything has changed", async (keva, client) => {
   const slips: [line: string, complaint: RegExp, stdin?: string][] = [
     ["put shop/url", /standard input is empty; .*--empty/],
     ['put shop/new ""', /add --empty/],
+    ["put shop/url -", /write --file -/, "new"],
+    ["export --prefix shop/ --prefix shop-billing/", /only once/],
+    ["import --file @empty --file @other", /only once/],
+    ["delete shop/url --profile a --profile b", /only once/],
     ["put shop/url", /standard input is empty/, "\n"],
     ['put shop/url ""', /add --empty/],
     ["put shop/url --file @empty", /empty is empty/],
@@ -134,8 +138,11 @@ test("raw prefixes and all keys can be asked for, and their undo works", async (
     await keva(`${/: keva (revert .*)/.exec(stderr)?.[1]} --yes`);
     assert.equal(await itemsOf(client), ITEMS, line);
   }
-  assert.match((await keva("export shop- --raw-prefix")).stdout, /shop-billing/);
+  assert.match((await keva("export shop --raw-prefix")).stdout, /shop-billing/);
+  assert.match((await keva("export shop/u")).stdout, /shop\/url/);
   await keva("txn --raw-prefix", deletion({ prefix: "shop-" }));
+  await keva("put shop/url -- -");
+  assert.equal(await itemsOf(client), "shop/url=-");
   await keva('put shop/url "" --empty');
   assert.equal(await itemsOf(client), "shop/url=");
 });

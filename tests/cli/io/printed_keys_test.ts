@@ -33,7 +33,7 @@ Deno.test("every command accepts a key as list prints it", () =>
       const listed = await on(cluster, ["list", line, "--start", line, "--limit", "1"]);
       assert.equal(listed.stdout, `${line}\n`);
       const exported = JSON.parse(
-        (await on(cluster, ["export", line, "--raw-prefix"])).stdout.split("\n")[0] ?? "",
+        (await on(cluster, ["export", line])).stdout.split("\n")[0] ?? "",
       );
       assert.equal(exported.key, exported.value);
       const shell = await on(cluster, ["shell"], { stdin: `get --json -- ${line}\n` });
