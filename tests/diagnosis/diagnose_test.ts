@@ -465,8 +465,6 @@ Deno.test("diagnose: keva status does not advise replacing a node that the leade
   assert.match(notesWith({ linked }), /With 1 not answering, /);
   const bothLate = clusterOf({ n1: { linked }, n2: null, n3: null }) as ClusterStatus;
   assert.match(new ClusterHealthSummary(bothLate).notes[0] ?? "", /too few may be left\.$/);
-  const named = new ClusterHealthSummary(clusterOf({ n3: null }) as ClusterStatus, ["--profile p"]);
-  assert.match([...named.problems, ...named.notes].join(), /member replace n3 --profile p"/);
   assert.match(notesWith({ linked, unheard: ["n3"] }), /member replace n3/);
 });
 

@@ -30,6 +30,14 @@ const VALUE_BYTES = 256;
 /** YAML needs a question mark before a name of more than 1,024 characters. */
 const SIMPLE_NAME_LENGTH_MAX = 1_000;
 
+/** These replace the parser's messages that quote the text, which may be a password. */
+const REASONS: Readonly<Record<string, string>> = {
+  BAD_DQ_ESCAPE: "a backslash in double quotes begins no escape; use single quotes",
+  TAG_RESOLVE_FAILED: "a tag (!) is wrong; put the value in quotes if it is text",
+  UNEXPECTED_TOKEN:
+    "it has unexpected characters; check the indentation, or put the value in quotes",
+};
+
 /** Programs still differ in their version of YAML, so a literal is what is no string in either. */
 const LITERALS = ["core", "yaml-1.1"].flatMap((schema) => new Schema({ schema }).tags)
   .flatMap((tag) =>
@@ -53,8 +61,7 @@ function read(text: string, { document, warn }: FileOptions): Tree | undefined {
   const documents = document === undefined ? all : all.slice(document - 1, document);
   const [error] = documents.flatMap(({ errors }) => errors);
   if (error) {
-    // After a colon, the parser quotes the text, which may be a password.
-    const [reason] = error.message.split(/(?<=\w): /);
+    const reason = REASONS[error.code] ?? error.message;
     throw new FormatError(lineAt(error.pos[0]), `it is not valid YAML: ${reason}`);
   }
   const [first, second] = documents.flatMap(({ contents }) =>
@@ -110,6 +117,9 @@ class Reader {
     if (isMap(node)) return this.#mappingOf(node);
     if (!isScalar(node)) return { kind: "list", items: node.items.map((one) => this.treeOf(one)) };
     const text = node.source;
+    if (text === "" && node.anchor && node.type === "PLAIN") {
+      this.#fail(node, "an anchor (&) has no value; put the value in quotes if it is text");
+    }
     const isString = tag === undefined ? node.type !== "PLAIN" : tag.endsWith(":str");
     return { kind: !isString && isLiteral(text) ? "literal" : "string", text };
   }
