@@ -124,11 +124,7 @@ async function exportItems(
   const counter = new ProgressCounter(context, { verb: "exported" });
   try {
     const client = await connect(context, options);
-    // An import of these lines would put the keys of the folder's neighbours back too.
-    if (format === "jsonl" && !isFolder(prefix) && !options.rawPrefix) {
-      const folder = { prefix: concat([prefix, utf8("/")]), consistency: options.consistency };
-      if (await hasKeys(client, { ...folder, signal })) checkPrefixReach(prefix, {});
-    }
+    if (format === "jsonl" && !options.rawPrefix) await checkNoFolderName(client, options, signal);
     const [job, at] = [{ ...options, context, sink, counter, signal }, options.revision];
     const revision = at === undefined || at === "now"
       ? await writeWatched(client, job) ?? await writeListed(client, undefined, job)
@@ -141,6 +137,17 @@ async function exportItems(
     sink.abandon();
     throw error instanceof DiskError ? cannotWrite(file, error) : error;
   }
+}
+
+/** Without its slash, a folder brings its neighbours, whose keys an import would put back too. */
+async function checkNoFolderName(
+  client: KevaClient,
+  { prefix, revision, consistency }: ExportOptions,
+  signal: AbortSignal,
+): Promise<void> {
+  if (isFolder(prefix)) return;
+  const folder = { prefix: concat([prefix, utf8("/")]), ...revision !== undefined && { revision } };
+  if (await hasKeys(client, { ...folder, consistency, signal })) checkPrefixReach(prefix, {});
 }
 
 /** Matches a prefix that was probably meant as a file name, as in `keva export all.jsonl`. */

@@ -107,6 +107,12 @@ test("a delete of a folder without --prefix fails", async (keva) => {
   assert.equal((await keva("delete none/")).exit, 0);
 });
 
+test("an export of a deleted folder needs its slash too", async (keva, client) => {
+  const revision = await client.revision();
+  await client.delete("shop/url");
+  assert.match((await keva(`export shop --revision ${revision}`)).stderr, /write shop\/ for/);
+});
+
 test("an export without items replaces no file that has some", async (keva) => {
   assert.equal((await keva("export sohp/ --file @empty")).exit, 0);
   await keva("export shop/ --file @nightly");
