@@ -13,7 +13,7 @@ import type { Context } from "../context.ts";
 import { describeError, QuietExit } from "../error.ts";
 import { fetchStatusFromAllNodes } from "../connect/ask_all_nodes.ts";
 import { type ClusterConnectionSettings, resolveConnectionSettings } from "../connect/connect.ts";
-import { connectionWords } from "../io/connection_flags.ts";
+import { adviceWithFlags, type ConnectionFlags, connectionWords } from "../io/connection_flags.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 
 const EPILOGUE = `
@@ -56,7 +56,7 @@ export function doctorCommand(context: Context) {
     .action(async (options) => {
       const report = await resolveConnectionSettings(context, options).then(async (target) => {
         const found = await examine(context, target);
-        const flags = connectionWords(flagsForAdvice(context, target, options));
+        const flags = flagsForAdvice(context, target, options);
         return { ...found, findings: found.findings.map((one) => forUser(one, flags)) };
       }).catch((error) => unknown(context, error));
       const verdict = verdictOf(report);
@@ -113,11 +113,13 @@ function unknown(context: Context, error: unknown): never {
   );
 }
 
-/** Adds this run's connection flags to the command that a finding suggests. */
-function forUser({ brief: _, ...finding }: Finding, flags: readonly string[]): Finding {
+/** Adds this run's connection flags to the commands that a finding suggests. */
+function forUser({ brief: _, ...given }: Finding, flags: ConnectionFlags): Finding {
+  const finding = { ...given, fix: adviceWithFlags(given.fix, flags) };
   const isLocal = finding.kind === "notDirect" || finding.kind === "fork";
   if (!finding.command?.startsWith("keva ") || isLocal) return finding;
-  return { ...finding, command: printableText([finding.command, ...flags].join(" ")) };
+  const command = [finding.command, ...connectionWords(flags)].join(" ");
+  return { ...finding, command: printableText(command) };
 }
 
 /** The severity of the worst finding, which comes first. Hints count as "ok". */

@@ -19,7 +19,7 @@ import {
 import type { Context } from "../context.ts";
 import { connectTo, resolveConnectionSettings } from "../connect/connect.ts";
 import { flagsForAdvice } from "../connect/named_cluster.ts";
-import { connectionWords } from "../io/connection_flags.ts";
+import { adviceWithFlags } from "../io/connection_flags.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 import { table } from "../io/table.ts";
 
@@ -57,13 +57,16 @@ export function statusCommand(context: Context) {
     .action(async (options) => {
       const target = await resolveConnectionSettings(context, options);
       const status = await connectTo(context, target).status();
-      const flags = connectionWords(flagsForAdvice(context, target, options));
-      const assessment = new ClusterHealthSummary(status, flags);
+      const advised = (text: string) =>
+        adviceWithFlags(text, flagsForAdvice(context, target, options));
+      const assessment = new ClusterHealthSummary(status);
       const { problems, leader } = assessment;
-      const text = options.json ? `${JSON.stringify(status)}\n` : describe(status, assessment);
+      const text = options.json
+        ? `${JSON.stringify(status)}\n`
+        : advised(describe(status, assessment));
       const isSummed = problems.length === 0 && !options.json;
       context.stdout.write(isSummed ? `${text}\n${summary(status, leader ?? "")}\n` : text);
-      if (problems.length > 0) throw new CommandError(problems.join("\n"));
+      if (problems.length > 0) throw new CommandError(advised(problems.join("\n")));
     });
 }
 
@@ -108,11 +111,8 @@ function summary({ members }: ClusterStatus, leader: string): string {
 export class ClusterHealthSummary {
   readonly #status: ClusterStatus;
   readonly #diagnosis: Diagnosis;
-  readonly #flags: readonly string[];
 
-  /** `flags` are added to suggested commands that change the members. */
-  constructor(status: ClusterStatus, flags: readonly string[] = []) {
-    this.#flags = flags;
+  constructor(status: ClusterStatus) {
     this.#status = status;
     this.#diagnosis = diagnose(status);
   }
@@ -182,14 +182,12 @@ export class ClusterHealthSummary {
       ["wrongAddress", "fork", "answerLate"].includes(kind) && nodes[0] === id
     );
     if (cause !== undefined) return [`${cause.problem}. "keva doctor" says what to do.`];
-    const command = (verb: string) =>
-      ["keva member", verb, shellWord(id), ...this.#flags].join(" ");
     if (role === "joining") {
-      return [`${id} has joined, but does not answer. Start it, or run "${command("remove")}".`];
+      const remove = `"keva member remove ${shellWord(id)}"`;
+      return [`${id} has joined, but does not answer. Start it, or run ${remove}.`];
     }
-    return [
-      `${id} does not answer. Start it, or if its data is lost, run "${command("replace")}".`,
-    ];
+    const replace = `"keva member replace ${shellWord(id)}"`;
+    return [`${id} does not answer. Start it, or if its data is lost, run ${replace}.`];
   }
 }
 

@@ -25,7 +25,7 @@ export async function connectAndName(
 /** Variables that may be set for one command only. `keva shell` sets them too. */
 const NAMING = ["ENDPOINTS", "PROFILE", "CONFIG_FILE", "WORKING_DIRECTORY"];
 
-/** The flags for advice, which is followed at once, and so finds a cluster that was not named again. */
+/** Advice is followed at once, in the same place, so it needs flags only if something has named the cluster. */
 export function flagsForAdvice(
   context: Context,
   target: ClusterConnectionSettings,

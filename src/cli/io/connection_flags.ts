@@ -23,6 +23,14 @@ export function connectionWords(options: ConnectionFlags): string[] {
   });
 }
 
+/** Adds the flags to each quoted command in the advice that would change the cluster. */
+export function adviceWithFlags(advice: string, flags: ConnectionFlags): string {
+  return advice.replace(
+    /"(keva (?:member \w+ [^"]+|upgrade finish))"/g,
+    (_, command) => `"${[command, ...connectionWords(flags)].join(" ")}"`,
+  );
+}
+
 /** For flags that are used later, maybe in another directory. Links stay, as their targets may change. */
 export function withAbsolutePaths<T extends Record<string, string | undefined>>(
   { ports }: Context,

@@ -42,6 +42,17 @@ Deno.test("doctor asks every member once, and says in one line that all is well"
   assert.deepEqual(calls, ["n1", "n2", "n3"].map((id) => `${id} /v1/cluster/status null`));
 });
 
+Deno.test("commands within the advice of doctor and status name the cluster", async () => {
+  const down = clusterOf({ n3: null });
+  const { stdout } = await doctor((id) => id === "n3" ? "refused" : down, ...ONCE, "--json");
+  assert.match(JSON.parse(stdout).findings[0].fix, /replace n3 --endpoints 10.0.0.1:3801"/);
+  for (const answer of [down, clusterOf(everywhere({ level: 2 }))]) {
+    const cluster = fakeCluster(Response.json(answer));
+    const said = await keva(["status"], { cluster, env: { KEVA_ENDPOINTS: "a:1" } });
+    assert.match(said.stdout + said.stderr, /(replace n3|upgrade finish) --endpoints a:1"/);
+  }
+});
+
 Deno.test("doctor prints cause and fix, with its own endpoints but without its token", async () => {
   const cluster = clusterOf({ ...everywhere({ level: 2 }), n2: { level: 2, diskFreeBytes: GIB } });
   const { exit, stdout } = await doctor(() => cluster, ...ONCE, "--token", "keva_secret");

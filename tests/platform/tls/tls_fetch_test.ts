@@ -154,7 +154,10 @@ test("does not claim to know what became of a request with a certificate that is
     const error = await keva.put("key", "value").then(() => null, (reason) => reason);
     assert.ok(error instanceof KevaError, String(error));
     assert.deepEqual([error.code, error.effect], ["connectionLost", "unknown"]);
-    assert.match(error.message, /perhaps the node does not accept the client certificate$/);
+    assert.match(
+      error.message,
+      /perhaps the node does not accept the client certificate, .* revocation$/,
+    );
   });
 });
 
