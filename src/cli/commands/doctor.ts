@@ -145,8 +145,13 @@ function headline(report: Report): string {
   return `${verdict}: no problems. The cluster ${cluster} is led by ${leader}, and tolerates ${failures}.`;
 }
 
+/** A quoted command stays on one line, or its first part would be pasted without its flags. */
+function wrapped(text: string): string {
+  const joined = text.replace(/"keva [^"]*"/g, (command) => command.replaceAll(" ", "\0"));
+  return (joined.match(LINE) ?? []).join(`\n${INDENT}`).replaceAll("\0", " ");
+}
+
 function findingText({ severity, problem, cause, fix, command, runOn }: Finding): string {
-  const wrapped = (text: string) => text.match(LINE)?.join(`\n${INDENT}`);
   const where = runOn === undefined ? "" : `  # on ${runOn}`;
   return [
     `[${severity}] ${problem}`,

@@ -44,8 +44,8 @@ Deno.test("doctor asks every member once, and says in one line that all is well"
 
 Deno.test("commands within the advice of doctor and status name the cluster", async () => {
   const down = clusterOf({ n3: null });
-  const { stdout } = await doctor((id) => id === "n3" ? "refused" : down, ...ONCE, "--json");
-  assert.match(JSON.parse(stdout).findings[0].fix, /replace n3 --endpoints 10.0.0.1:3801"/);
+  const { stdout } = await doctor((id) => id === "n3" ? "refused" : down, ...ONCE);
+  assert.match(stdout, /"keva member replace n3 --endpoints 10.0.0.1:3801"/);
   for (const answer of [down, clusterOf(everywhere({ level: 2 }))]) {
     const cluster = fakeCluster(Response.json(answer));
     const said = await keva(["status"], { cluster, env: { KEVA_ENDPOINTS: "a:1" } });
