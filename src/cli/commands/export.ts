@@ -146,8 +146,10 @@ async function checkNoFolderName(
   signal: AbortSignal,
 ): Promise<void> {
   if (isFolder(prefix)) return;
-  const folder = { prefix: concat([prefix, utf8("/")]), ...revision !== undefined && { revision } };
-  if (await hasKeys(client, { ...folder, consistency, signal })) checkPrefixReach(prefix, {});
+  const folder = { prefix: concat([prefix, utf8("/")]), consistency, signal };
+  const isOne = await hasKeys(client, folder) ||
+    (revision !== undefined && await hasKeys(client, { ...folder, revision }));
+  if (isOne) checkPrefixReach(prefix, {});
 }
 
 /** Matches a prefix that was probably meant as a file name, as in `keva export all.jsonl`. */

@@ -107,10 +107,12 @@ test("a delete of a folder without --prefix fails", async (keva) => {
   assert.equal((await keva("delete none/")).exit, 0);
 });
 
-test("an export of a deleted folder needs its slash too", async (keva, client) => {
+test("an export of a deleted or later folder needs its slash too", async (keva, client) => {
   const revision = await client.revision();
   await client.delete("shop/url");
   assert.match((await keva(`export shop --revision ${revision}`)).stderr, /write shop\/ for/);
+  await client.put("shop-b/new", "1");
+  assert.match((await keva(`export shop-b --revision ${revision}`)).stderr, /write shop-b\/ for/);
 });
 
 test("an export without items replaces no file that has some", async (keva) => {
