@@ -209,7 +209,9 @@ export class KevaStore implements Store {
     await this.#run("keva put old-enough yes");
     const backups = `--age-identity backup.key ${BACKUPS}`;
     await until("the last write in the backups", async () => {
-      const { code, text } = await this.site.laptop.try(`keva backup print ${backups} old`);
+      const { code, text } = await this.site.laptop.try(
+        `keva backup print ${backups} old --raw-prefix`,
+      );
       return code === 0 && text.match(/^\{"key"/gm)?.length === OLD_ITEMS + 1;
     });
     this.site.log("operator", await this.#run(`keva backup verify ${backups}`));
