@@ -110,8 +110,10 @@ Deno.test(
       const session = connect(site.endpoint, { ca: site.read("ca.pem") });
       const tokenOf = (caller: string) => site.read(`${caller}.token`).trim();
       const { origin = "" } = await site.node.client().authority();
-      const rows = [...endpointRows({ session, origin, tokenOf }), ...await commandRows(site)];
-      assert.deepEqual(await faultsOf(rows, site.node.client()), []);
+      const faults = await faultsOf(endpointRows({ session, origin, tokenOf }), site.node.client());
+      // The node would end an idle session with GOAWAY, which can crash Deno (denoland/deno#36788).
       session.destroy();
+      faults.push(...await faultsOf(await commandRows(site), site.node.client()));
+      assert.deepEqual(faults, []);
     }),
 );
