@@ -18,7 +18,7 @@ import {
   timeoutOption,
 } from "../io/options.ts";
 import { failIfPartial } from "../io/partial.ts";
-import { checkPrefixReach, hasKeys, isFolder, rawPrefixOption } from "../io/prefix_reach.ts";
+import { checkPrefixReach, isFolder, rawPrefixOption } from "../io/prefix_reach.ts";
 import { checkUndoFits, planUndo, type UndoPlan, type UndoScope } from "../history/undo_plan.ts";
 
 const EPILOGUE = `
@@ -86,7 +86,7 @@ export function deleteCommand(context: Context) {
       const key = parseKey(text, options);
       const client = await connect(context, options);
       const answer = await client.delete(key, clientWriteOptions(options));
-      if (!answer.existed && isFolder(key) && await hasKeys(client, { prefix: key })) {
+      if (!answer.existed && isFolder(key) && await hasKeys(client, key)) {
         throw new CommandError(
           `there is no key ${printedKey(key)}, so nothing was deleted; ` +
             "add --prefix to delete the keys under it",
@@ -178,4 +178,10 @@ async function deleteRange(
   const [result] = results;
   const deleted = result?.kind === "deleted" ? result.count : 0;
   return { deleted, revisions: deleted > 0 ? [revision] : [] };
+}
+
+/** False also for a caller that may not list them. */
+async function hasKeys(client: KevaClient, prefix: Uint8Array): Promise<boolean> {
+  const first = client.list({ prefix, limit: 1, onPartial: () => {} }).next();
+  return await first.then(({ done }) => !done, () => false);
 }

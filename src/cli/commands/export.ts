@@ -1,15 +1,7 @@
 /** `keva export`: writes items as lines of JSON, or as configuration. */
 
 import { Argument } from "@commander-js/extra-typings";
-import {
-  asFolder,
-  CommandError,
-  concat,
-  DiskError,
-  printableText,
-  usageError,
-  utf8,
-} from "../../base/mod.ts";
+import { asFolder, CommandError, DiskError, printableText, usageError } from "../../base/mod.ts";
 import { type Consistency, type KevaClient, KevaError, type Moment } from "../../client/mod.ts";
 import { isStandardOutput } from "../../host/mod.ts";
 import type { Context } from "../context.ts";
@@ -33,9 +25,9 @@ import {
   allKeysOption,
   checkPrefixGiven,
   checkPrefixReach,
-  hasKeys,
   isFolder,
   rawPrefixOption,
+  SLASH,
 } from "../io/prefix_reach.ts";
 
 const EPILOGUE = `
@@ -124,7 +116,6 @@ async function exportItems(
   const counter = new ProgressCounter(context, { verb: "exported" });
   try {
     const client = await connect(context, options);
-    if (format === "jsonl" && !options.rawPrefix) await checkNoFolderName(client, options, signal);
     const [job, at] = [{ ...options, context, sink, counter, signal }, options.revision];
     const revision = at === undefined || at === "now"
       ? await writeWatched(client, job) ?? await writeListed(client, undefined, job)
@@ -140,16 +131,9 @@ async function exportItems(
 }
 
 /** Without its slash, a folder brings its neighbours, whose keys an import would put back too. */
-async function checkNoFolderName(
-  client: KevaClient,
-  { prefix, revision, consistency }: ExportOptions,
-  signal: AbortSignal,
-): Promise<void> {
-  if (isFolder(prefix)) return;
-  const folder = { prefix: concat([prefix, utf8("/")]), consistency, signal };
-  const isOne = await hasKeys(client, folder) ||
-    (revision !== undefined && await hasKeys(client, { ...folder, revision }));
-  if (isOne) checkPrefixReach(prefix, {});
+function checkNoOtherFolder(key: Uint8Array, { prefix, rawPrefix }: ExportOptions): void {
+  if (rawPrefix || isFolder(prefix) || !key.includes(SLASH, prefix.length)) return;
+  if (asFolder(prefix) !== prefix) checkPrefixReach(prefix, {});
 }
 
 /** Matches a prefix that was probably meant as a file name, as in `keva export all.jsonl`. */
@@ -211,6 +195,7 @@ async function writeInitialItems(keva: KevaClient, job: Job): Promise<number> {
   for await (const event of keva.watch({ prefix, initial: true, consistency, signal, onPartial })) {
     if (event.kind === "synced") return event.revision;
     if (event.kind === "put") {
+      checkNoOtherFolder(event.key, job);
       const end = event.lease && format === "jsonl" ? await leaseEnd(event.lease) : {};
       await sink.add({ ...event, ...end });
       counter.add(event.key.length + event.value.length);
@@ -232,6 +217,7 @@ async function writeListed(keva: KevaClient, at: Moment | undefined, job: Job): 
   for await (
     const item of keva.list({ prefix, revision, consistency, values: true, signal, onPartial })
   ) {
+    checkNoOtherFolder(item.key, job);
     const end = item.lease && format === "jsonl" ? await leaseEnd(item.lease) : {};
     await sink.add({ ...item, value: item.value as Uint8Array, ...end });
     counter.add(item.key.length + item.bytes);

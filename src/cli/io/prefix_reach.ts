@@ -5,14 +5,13 @@
 
 import { Option } from "@commander-js/extra-typings";
 import { concat, printedKey, usageError } from "../../base/mod.ts";
-import type { KevaClient, ListOptions } from "../../client/mod.ts";
 
 export type ReachFlags = {
   readonly rawPrefix?: boolean | undefined;
   readonly all?: boolean | undefined;
 };
 
-const SLASH = 0x2f;
+export const SLASH = 0x2f;
 
 export function rawPrefixOption() {
   return new Option("--raw-prefix", "accept a prefix that does not end with a slash, as in user:");
@@ -43,10 +42,4 @@ export function checkPrefixGiven(prefix: Uint8Array, { all }: ReachFlags): void 
 
 export function isFolder(key: Uint8Array): boolean {
   return key.length === 0 || key.at(-1) === SLASH;
-}
-
-/** Whether the caller sees a key with the prefix. If it cannot ask, the command itself will say why. */
-export async function hasKeys(client: KevaClient, range: ListOptions): Promise<boolean> {
-  const first = client.list({ ...range, limit: 1, onPartial: () => {} }).next();
-  return await first.then(({ done }) => !done, () => false);
 }

@@ -107,12 +107,12 @@ test("a delete of a folder without --prefix fails", async (keva) => {
   assert.equal((await keva("delete none/")).exit, 0);
 });
 
-test("an export of a deleted or later folder needs its slash too", async (keva, client) => {
-  const revision = await client.revision();
+test("an export of an emptied folder does not bring its neighbours", async (keva, client) => {
+  await keva("export shop/ --file @nightly");
   await client.delete("shop/url");
-  assert.match((await keva(`export shop --revision ${revision}`)).stderr, /write shop\/ for/);
-  await client.put("shop-b/new", "1");
-  assert.match((await keva(`export shop-b --revision ${revision}`)).stderr, /write shop-b\/ for/);
+  assert.match((await keva("export shop --file @nightly")).stderr, /write shop\/ for/);
+  await keva("import @nightly");
+  assert.equal(await itemsOf(client), ITEMS);
 });
 
 test("an export without items replaces no file that has some", async (keva) => {
