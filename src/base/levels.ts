@@ -75,3 +75,7 @@ export const CHANGES_FORMAT_LEVEL = 4;
 
 /** An empty policy allows nothing, and a name keeps its age when its credentials are renewed. */
 export const IDENTITY_FORMAT_LEVEL = 5;
+/** A put that names no content type keeps that of its key. */
+export const KEPT_TYPES_FORMAT_LEVEL = 5;
+/** A transaction may have `limits.transactionOperationsCeiling` checks and steps. */
+export const LARGEST_COMMANDS_FORMAT_LEVEL = 5;

@@ -16,17 +16,19 @@ export const limits = {
   valueBytesCeiling: 8 * MIB,
   /** Content type stored with a value. Longer: 400, effect none. */
   contentTypeBytesMax: 255,
-  /** Checks plus mutations per HTTP request, or format level 1 command. More: 400, effect none. */
+  /** Checks plus mutations in one command of format level 1. */
   operationsPerCommandMax: 128,
-  /** Checks plus mutations in one command from format level 2 on. Deno KV needs this many. */
+  /** The same from format level 2 on. Deno KV needs this many. */
   operationsPerLargeCommandMax: 1_100,
   /**
    * Default for `limits.transaction_operations_max`: the compares of a transaction of etcd's API, and
    * the operations in each branch. The ceiling is also the most of all together, from format level 4
-   * on. More: refused, effect none.
+   * on, and the most checks and steps of any other transaction, from level 5 on. More: refused, effect none.
    */
   transactionOperationsMax: 128,
   transactionOperationsCeiling: 10_000,
+  /** The body of a transaction over HTTP, unless values may be larger. Larger: 413, effect none. */
+  transactionBodyBytesMax: 4 * MIB,
   /** JSON values in a request body, far more than valid requests have. More: 400, effect none. */
   jsonValuesMax: 4_096,
   /**
@@ -49,6 +51,9 @@ export const limits = {
    * More: the command fails before it writes anything.
    */
   configurationBytesMax: 256 * MIB,
+  /** A configuration file that is imported at one revision. More: the import needs `--in-parts`. */
+  importSettingsMax: 5_000,
+  importFileBytesMax: 1 * MIB,
 
   /** Stored tokens, policy rules and similar records, and their sizes. More: 507, effect none. */
   recordsMax: 10_000,

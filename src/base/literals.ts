@@ -7,8 +7,6 @@ export type Literal = {
   readonly kind: "null" | "boolean" | "number" | "notFinite" | "time" | "unclear";
   /** Its spelling in JSON. Without one, programs get its text. */
   readonly json?: string;
-  /** Whether parsers of YAML 1.1 and 1.2 read it differently. */
-  readonly isDisputed?: boolean;
 };
 
 const PATTERNS = {
@@ -41,20 +39,21 @@ const UNCLEAR_IN_YAML = [
   /^[+-]?0(?!0*[0-7]$)[\d_]+$/,
   /^[+-]?\d[\d_]*(:[0-5]?\d)+(\.[\d_]*)?$/,
 ];
-const NUMBER_IN_ANY_YAML = /^(0x[\da-fA-F]+|[+-]?\d+|([+-]?\d+\.\d*|\.\d+)([eE][+-]\d+)?)$/;
+
+/** Converting a longer hexadecimal number would block a node. */
+const LITERAL_LENGTH_MAX = 1_000;
 
 /** Undefined if the text is no literal. */
 export function literalOf(text: string, syntax: Syntax): Literal | undefined {
+  if (syntax !== "json" && text.length > LITERAL_LENGTH_MAX) return undefined;
   if (syntax === "yaml" && UNCLEAR_IN_YAML.some((pattern) => pattern.test(text))) {
-    return { kind: "unclear", isDisputed: true };
+    return { kind: "unclear" };
   }
   const found = Object.entries(PATTERNS[syntax]).find(([, pattern]) => pattern.test(text));
   const kind = found?.[0] as Literal["kind"] | undefined;
   if (kind === "null") return { kind, json: "null" };
   if (kind === "boolean") return { kind, json: text.toLowerCase() };
-  if (kind !== "number") return kind && { kind };
-  const isDisputed = syntax === "yaml" && !NUMBER_IN_ANY_YAML.test(text);
-  return { kind, json: jsonNumber(text), isDisputed };
+  return kind === "number" ? { kind, json: jsonNumber(text) } : kind && { kind };
 }
 
 /** It works on the digits, so that none is lost, and a float stays one for languages that care. */

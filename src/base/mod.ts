@@ -60,8 +60,10 @@ export {
   keptReason,
   revertActionOf,
 } from "./reverts.ts";
-export { asFolder, NameTree } from "./name_tree.ts";
+export { asFolder, NAME_DEPTH_MAX, NameTree } from "./name_tree.ts";
 export { jsonFault } from "./json_fault.ts";
+export * from "./kept_type.ts";
+export * from "./line_value.ts";
 export { isRoundedInteger, literalOf, type Syntax } from "./literals.ts";
 export { isJsonType, meansString, parseTypedValue, syntaxOf, typedJson } from "./typed_value.ts";
 export { ITEM_QUOTA_BYTES, quotaBytesOf } from "./quota_bytes.ts";

@@ -6,7 +6,7 @@
 import { concat, utf8 } from "./bytes.ts";
 
 /** Names with more slashes keep the rest, so that no parser runs out of stack. */
-const DEPTH_MAX = 32;
+export const NAME_DEPTH_MAX = 32;
 
 /** `beside` has the names that would be nested under this one if it had no value. */
 type Leaf<T> = { value: T; beside?: Set<string> };
@@ -95,7 +95,7 @@ export class NameTree<T> {
 
   #folderOf(name: string): string | undefined {
     const slash = name.indexOf("/");
-    const isNested = slash > 0 && slash < name.length - 1 && this.#depth < DEPTH_MAX;
+    const isNested = slash > 0 && slash < name.length - 1 && this.#depth < NAME_DEPTH_MAX;
     return isNested ? name.slice(0, slash) : undefined;
   }
 

@@ -162,6 +162,13 @@ export interface Disk {
    * the other file cannot read this one. Absent on a disk without users.
    */
   admitReaders?(path: string, readers: Readers): boolean;
+  /**
+   * The file that a write to `path` would change. Fails if that is no regular file, or if a link on
+   * the way is a stranger's. Absent on a disk without users, as is `copyAccess`.
+   */
+  followLinks?(path: string): string;
+  /** Gives `to` the owner, group, mode and ACL of `from`, if that exists. Fails if it cannot. */
+  copyAccess?(from: string, to: string): void;
   /** What `path` leads to after all symbolic links. Absent on a disk that users cannot fill. */
   resolve?(path: string): { readonly path: string; readonly kind: "file" | "directory" | "other" };
   /** Creates the directory and its parents. No error when it exists. */

@@ -1,22 +1,9 @@
 /** What a stored value means to a program, according to its content type. */
 
-import { jsonFault } from "./json_fault.ts";
+import { lineTree, type Tree } from "./line_value.ts";
 import { isRoundedInteger, literalOf, type Syntax } from "./literals.ts";
 
-const QUOTED = String.raw`"[^"\\]*(?:\\.[^"\\]*)*"`;
-const STRING_OR_NUMBER = new RegExp(String.raw`${QUOTED}|-?\d[\d.eE+-]*`, "g");
-/** A bracket or a comma; or else a word, with the sign after it if it is a name. */
-const TOKENS = {
-  yaml: new RegExp(
-    String.raw` *(?:([[\]{},])|(?:\? )?(${QUOTED}|(?:'[^']*')+|` +
-      String.raw`(?!- )[\p{L}\w./~+$-](?:[^[\]{},:#]|:(?![ [\]{},]))*) *(:)?)`,
-    "guy",
-  ),
-  toml: new RegExp(
-    String.raw` *(?:([[\]{},])|(${QUOTED}|'[^']*'|[\w-]+(?= *=)|[\w+-][\w.:+ -]*(?=[\]},])) *(=)?)`,
-    "gy",
-  ),
-};
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
 /** Whether values of this type are JSON. */
 export function isJsonType(contentType: string): boolean {
@@ -24,28 +11,35 @@ export function isJsonType(contentType: string): boolean {
 }
 
 export function syntaxOf(contentType: string): Syntax | undefined {
+  if (contentType === "") return undefined;
   if (isJsonType(contentType)) return "json";
   return (["yaml", "toml"] as const).find((syntax) => contentType === `application/${syntax}`);
 }
 
 /**
  * The value as a program gets it. An integer that a number would round is a bigint. Of YAML and TOML,
- * it reads a literal or a list in one line, as an import stores them, and returns all else as text.
+ * it reads a value in one line, as an import stores it, and returns all else as text.
  * Throws `SyntaxError` if its type says JSON, but it is not.
  */
 export function parseTypedValue(text: string, contentType: string): unknown {
-  const json = isJsonType(contentType) ? text.replace(/^\ufeff/, "") : typedJson(text, contentType);
+  const json = isJsonType(contentType) ? text.trim() : typedJson(text, contentType);
   return json === undefined ? text : parseExactly(json);
 }
 
 /** The value in JSON. Undefined if its type gives it no meaning other than its text. */
 export function typedJson(text: string, contentType: string): string | undefined {
-  const syntax = syntaxOf(contentType);
+  const [syntax, trimmed] = [syntaxOf(contentType), text.trim()];
   if (syntax === undefined) return undefined;
-  // An object of JSON is YAML too.
-  const isJson = syntax === "json" || (syntax === "yaml" && /^\s*\{\s*"/.test(text));
-  const json = isJson ? text : lineAsJson(text.trim(), syntax);
-  return json === undefined || jsonFault(json) ? undefined : json.trim();
+  const tree = syntax === "json" ? undefined : lineTree(trimmed, syntax);
+  if (tree) return jsonOfTree(tree, syntax);
+  // A list or an object of JSON is YAML too, however many lines it has.
+  if (syntax === "toml" || (syntax === "yaml" && !/^[[{]/.test(trimmed))) return undefined;
+  try {
+    JSON.parse(trimmed);
+    return trimmed;
+  } catch {
+    return undefined;
+  }
 }
 
 /** Whether a program gets a string for this value, if it can read it at all. */
@@ -53,35 +47,15 @@ export function meansString(text: string, contentType: string): boolean {
   return typedJson(text, contentType)?.startsWith('"') ?? true;
 }
 
-/** Translates word by word, and leaves it to the caller to check the structure. */
-function lineAsJson(line: string, syntax: "yaml" | "toml"): string | undefined {
-  if (line.includes("\n")) return undefined;
-  if (!/^\[|^\{ *\}$/.test(line)) return literalAsJson(line, syntax);
-  const parts: (string | undefined)[] = [];
-  let length = 0;
-  for (const [token, sign, word = "", afterName] of line.matchAll(TOKENS[syntax])) {
-    length += token.length;
-    if ((sign === "]" || sign === "}") && parts.at(-1) === ",") parts.pop();
-    if (sign) parts.push(sign);
-    else if (afterName) parts.push(`${stringAsJson(word)}:`);
-    else {
-      const mayBeString = syntax === "yaml" || /^["']/.test(word);
-      const literal = literalAsJson(word.trimEnd(), syntax);
-      parts.push(literal ?? (mayBeString ? stringAsJson(word) : undefined));
-    }
+function jsonOfTree(tree: Tree, syntax: Syntax): string {
+  if (tree.kind === "list") return `[${tree.items.map((one) => jsonOfTree(one, syntax))}]`;
+  if (tree.kind !== "mapping") {
+    const json = tree.kind === "literal" ? literalOf(tree.text, syntax)?.json : undefined;
+    return json ?? JSON.stringify(tree.text);
   }
-  return length < line.length || parts.includes(undefined) ? undefined : parts.join("");
-}
-
-function literalAsJson(word: string, syntax: Syntax): string | undefined {
-  const literal = literalOf(word, syntax);
-  return literal && (literal.json ?? JSON.stringify(word));
-}
-
-function stringAsJson(word: string): string {
-  if (word.startsWith('"')) return word;
-  const isQuoted = word.startsWith("'");
-  return JSON.stringify(isQuoted ? word.slice(1, -1).replaceAll("''", "'") : word.trimEnd());
+  const pairs = [...tree.members]
+    .map(([name, { value }]) => `${JSON.stringify(name)}:${jsonOfTree(value, syntax)}`);
+  return `{${pairs}}`;
 }
 
 /** Node 20 shows a reviver no digits, so they come from a second copy that has them in strings. */

@@ -14,6 +14,10 @@ const OWN_ADVICE = new Map([
     "machine of a node, give its data directory with -w.",
   ],
   ["conditionFailed", "Read the key again."],
+  [
+    "typeMismatch",
+    "Correct it, or change the type with --content-type text/plain or application/json.",
+  ],
 ]);
 
 /** Ends the command without a message, as with the exit code of a program that it has run. */

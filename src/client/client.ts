@@ -1,6 +1,6 @@
 /** `KevaClient`: each operation of a cluster as a method. */
 
-import { utf8 } from "../base/mod.ts";
+import { isJsonType, typedJson, utf8 } from "../base/mod.ts";
 import { BackgroundChecks } from "./background_checks.ts";
 import { openBackup } from "./backup.ts";
 import { ClearTextRule } from "./clear_text.ts";
@@ -264,7 +264,12 @@ export class KevaClient {
     const contentType = options.contentType ?? usualType;
     const { ttlMs } = options;
     const answer = await this.#write("PUT", key, {
-      headers: { "content-type": contentType, ...expiry(options), ...conditions(options) },
+      headers: {
+        "content-type": contentType,
+        "keva-keep-type": String(options.contentType === undefined && usualType !== JSON_TYPE),
+        ...expiry(options),
+        ...conditions(options),
+      },
       parameters: {
         ...ttlMs !== undefined && { ttl: seconds(ttlMs) },
         ...options.lease !== undefined && { lease: encodeURIComponent(options.lease) },
@@ -282,8 +287,9 @@ export class KevaClient {
     if (item.contentType === STRING_TYPE) return { ...item, value: jsonOf(item) as T };
     try {
       // Callers expect only numbers, whereas `json()` makes a bigint of a large integer.
-      const value = JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(item.value)) as T;
-      return { ...item, value };
+      const text = new TextDecoder("utf-8", { fatal: true }).decode(item.value);
+      const json = isJsonType(item.contentType) ? text : typedJson(text, item.contentType);
+      return { ...item, value: JSON.parse(json ?? text) as T };
     } catch (cause) {
       throw notJson("the value under this key is not JSON", "Read it with get().", cause);
     }

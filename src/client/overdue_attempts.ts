@@ -10,7 +10,12 @@ import type { Deadline } from "./deadline.ts";
 import { KevaError } from "./error.ts";
 
 /** Every node would give these errors. Others may come from a node that was frozen and lags. */
-const RESULTS: readonly KevaError["code"][] = ["conditionFailed", "stepFailed", "leaseMissing"];
+const RESULTS: readonly KevaError["code"][] = [
+  "conditionFailed",
+  "stepFailed",
+  "typeMismatch",
+  "leaseMissing",
+];
 
 export class OverdueAttempts<T> {
   /** The first late answer that decides the call. Its arrival aborts the deadline of the call. */

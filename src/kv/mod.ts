@@ -32,6 +32,7 @@ export {
   visitFootprint,
   writingStepsOf,
 } from "./commands/footprint.ts";
+export { mapPuts, withKeptType } from "./commands/put_types.ts";
 export { PREFIX_QUOTAS, prefixQuotaName, type PrefixUsage } from "./prefix_quotas.ts";
 export {
   candidateValues,

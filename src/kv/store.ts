@@ -20,6 +20,7 @@ import {
   ETCD_API_FORMAT_LEVEL,
   type Hash,
   invariant,
+  KEPT_TYPES_FORMAT_LEVEL,
   limits,
   type MaybePromise,
   ok,
@@ -43,6 +44,7 @@ import { keysReadBy, leasesNamedBy, rangesDeletedBy } from "./commands/footprint
 import { ReplicatedData } from "./data.ts";
 import { type PlannedEntry, TransactionDraft } from "./commands/draft.ts";
 import { NeededValues } from "./commands/needed_values.ts";
+import { withKeptType } from "./commands/put_types.ts";
 import { applyErasure, ERASURE } from "./erasure.ts";
 import { expiryTimeMs } from "./items/expiries.ts";
 import type { Cursor } from "./history/change_block.ts";
@@ -124,6 +126,7 @@ export class KvState {
   #keyQuotaBytes = Infinity;
   /** Whether the format level has owners of leases, and room for locks beyond the quota. */
   #hasOwners = false;
+  #keepsTypes = false;
   #timeSetting: TimeCorrectionState;
   #changesOfEntry = 0;
   /** Who or what makes the changes of the entry that is being applied. */
@@ -402,6 +405,10 @@ export class KvState {
     return this.#data.items.count(range);
   }
 
+  get keepsTypes(): boolean {
+    return this.#keepsTypes;
+  }
+
   get clearsRanges(): boolean {
     return this.#hasOwners;
   }
@@ -523,7 +530,7 @@ export class KvState {
    * The result is a promise only if something has to be waited for, and only then can it fail.
    */
   prefetch(command: Command, { isThorough = false } = {}): MaybePromise<Result<void, Unreadable>> {
-    const keys = keysReadBy(command);
+    const keys = keysReadBy(command, this);
     if (keys.length === 0) return ok();
     const { request } = command;
     const timeMs = this.#requestTimeMs(this.timeMs);
@@ -618,7 +625,8 @@ export class KvState {
   #plan(command: Command, entry: PlannedEntry): Plan {
     if ("mutations" in command) {
       const check = this.#firstFailed(command.checks, entry.values);
-      return () => this.#write(command, check);
+      const typed = check >= 0 ? ok(command) : this.#withKeptTypes(command, entry.values);
+      return () => typed.ok ? this.#write(typed.value, check) : typed.error;
     }
     if (!("action" in command)) return this.#planTransaction(command, entry);
     if (!this.#data.isCounting) return () => ({ kind: "refused", reason: "levelTooLow" });
@@ -630,6 +638,17 @@ export class KvState {
         ? { kind: "actionApplied", revision: this.applied, result: result.value }
         : { kind: "refused", reason: result.error };
     };
+  }
+
+  #withKeptTypes(write: Write, values: NeededValues): Result<Write, OriginalOutcome> {
+    let { mutations } = write;
+    for (const [step, put] of write.mutations.entries()) {
+      if (put.kind !== "put" || put.keepsType === undefined) continue;
+      const typed = withKeptType(put, this.find(put.key), (item) => values.get(item));
+      if (!typed.ok) return err({ kind: "stepFailed", isElse: false, step, reason: typed.error });
+      if (typed.value !== put) mutations = mutations.with(step, typed.value);
+    }
+    return ok(mutations === write.mutations ? write : { checks: write.checks, mutations });
   }
 
   /** `check` is the position of the first check that has failed, or -1. */
@@ -809,6 +828,7 @@ export class KvState {
     if (isCounting && !this.#data.isCounting && this.size > 0) this.#data.compacted = this.applied;
     this.#data.isCounting = isCounting;
     this.#hasOwners = this.level >= SHARING_FORMAT_LEVEL;
+    this.#keepsTypes = this.level >= KEPT_TYPES_FORMAT_LEVEL;
     if (this.#hasOwners) this.#data.requests.separateCallers();
   }
 

@@ -6,7 +6,7 @@
  * versions and must not change.
  */
 
-import type { Account } from "../base/mod.ts";
+import type { Account, ValueKind } from "../base/mod.ts";
 import type { Place } from "../values/mod.ts";
 
 /** The index of the log entry that wrote an item. 0 means that there is no item. */
@@ -123,12 +123,19 @@ export type PutRequest = {
   readonly valueRoomBytes?: number | undefined;
   /** The media type of the value, or empty if the writer gave none. */
   readonly contentType: string;
+  /**
+   * Set if `contentType` is only a default, so that the key keeps its type (format level 5). A
+   * value that does not fit that type is refused with `always`, and gets the default with `ifFits`.
+   */
+  readonly keepsType?: "always" | "ifFits" | undefined;
   /** Without a lifetime, the item does not expire. */
   readonly lifetime?: Lifetime;
 };
 
+export type Put = { readonly kind: "put" } & PutRequest;
+
 export type Mutation =
-  | { readonly kind: "put" } & PutRequest
+  | Put
   | { readonly kind: "delete"; readonly key: Uint8Array }
   /**
    * Deletes at most `countMax` expired items. While a correction of cluster time is under way, it
@@ -351,7 +358,9 @@ export type StepFailure =
   /** More than `limits.transactionBytesMax` bytes were written. */
   | "tooManyBytes"
   /** More than `limits.transactionResultBytesMax` bytes were read. */
-  | "resultsTooLong";
+  | "resultsTooLong"
+  /** The step names no type, and the key has a value of this kind, which the new one is not. */
+  | ValueKind;
 
 /** The outcome of a command, which is the same on all nodes. */
 export type Outcome =
@@ -375,7 +384,7 @@ export type Outcome =
     readonly failedCheck: number | null;
     readonly results: readonly StepResult[];
   }
-  /** Nothing was changed, because this step of the transaction is not possible. */
+  /** Nothing was changed, because this step, or this mutation of a write, is not possible. */
   | {
     readonly kind: "stepFailed";
     /** Whether the failed step is one of the `elseSteps`. */

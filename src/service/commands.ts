@@ -51,6 +51,7 @@ import {
   writeFailure,
 } from "./errors.ts";
 import { linearize } from "./linearize.ts";
+import { otherForms, withLocalTypes } from "./put_types.ts";
 import type { CommandOptions, RequestOptions, WriteAnswer } from "./types.ts";
 import { checkIdempotencyKey } from "./validation.ts";
 
@@ -180,7 +181,14 @@ export class Commands {
       const refused = failed ?? check();
       if (refused !== null) return err(refused);
     }
-    const executed = await this.#submitInTurn(permission, named, deadlineAt);
+    const { state } = this.#replica;
+    const first = state.keepsTypes ? ok(named) : withLocalTypes(named, state);
+    if (!first.ok) return first;
+    let executed = await this.#submitInTurn(permission, first.value, deadlineAt);
+    for (const form of otherForms(named, { executed, state })) {
+      executed = await this.#submitInTurn(permission, form, deadlineAt);
+      if (!executed.ok || executed.value.kind !== "requestReused") break;
+    }
     if (!executed.ok) return executed;
     const { value } = executed;
     if (value.kind === "requestReused") {

@@ -34,6 +34,7 @@ export const retryAfterSeconds = {
   resultErased: null,
   conditionFailed: null,
   stepFailed: null,
+  typeMismatch: null,
   unauthenticated: null,
   forbidden: null,
   tokenInvalid: null,

@@ -15,6 +15,7 @@ import {
   pollUntil,
   Pool,
   type Result,
+  type ValueKind,
 } from "../base/mod.ts";
 import type { Replica } from "../node/mod.ts";
 import {
@@ -57,6 +58,7 @@ import { LeaseService } from "./kv/leases.ts";
 import { LockService } from "./locks/lock_service.ts";
 import { linearize } from "./linearize.ts";
 import { prefixRange } from "./key_ranges.ts";
+import { typeMismatch } from "./put_types.ts";
 import { visiblePart } from "./visibility.ts";
 import {
   findPage,
@@ -460,7 +462,7 @@ export class Service {
   }
 
   async put(caller: Caller, request: PutRequest, options: WriteOptions = {}): Answer<PutAnswer> {
-    const { key, value, valueRoomBytes, contentType, lifetime } = request;
+    const { key, value, valueRoomBytes, contentType, keepsType, lifetime } = request;
     const refused = checkKey(key) ?? this.#access.check(caller, "write", key) ??
       checkValue(value, this.valueBytesMax) ?? checkContentType(contentType) ??
       checkLifetime(lifetime) ??
@@ -469,7 +471,7 @@ export class Service {
           this.#checkWrite(caller, request)
         : null);
     if (refused !== null) return err(refused);
-    const put = { kind: "put", key, value, valueRoomBytes, contentType } as const;
+    const put = { kind: "put", key, value, valueRoomBytes, contentType, keepsType } as const;
     const written = await this.#write(caller, lifetime ? { ...put, lifetime } : put, options);
     if (!written.ok) return written;
     const { revision, existed, replayed } = written.value;
@@ -725,6 +727,9 @@ export class Service {
     if (outcome.kind === "writeApplied") {
       const { revision, existed } = outcome;
       return ok({ revision, existed: existed[0] === true, ...replayed });
+    }
+    if (outcome.kind === "stepFailed") {
+      return err({ ...typeMismatch(mutation.key, outcome.reason as ValueKind), ...replayed });
     }
     assert(outcome.kind === "checkFailed", "a write of a key adds no record");
     return err({ ...conditionFailed(outcome.revision), ...replayed });

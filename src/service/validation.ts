@@ -57,7 +57,7 @@ export function checkContentType(contentType: string): ServiceError | null {
 /** Limits the size of a transaction. `count` includes the checks and the steps of both branches. */
 export function checkOperationCount(
   count: number,
-  countMax: number = limits.operationsPerCommandMax,
+  countMax: number = limits.transactionOperationsCeiling,
 ): ServiceError | null {
   if (count <= countMax) return null;
   const detail = `A transaction has at most ${countMax} checks and steps; this one has ${count}.`;

@@ -370,6 +370,8 @@ export type HistoryRoom = {
   readonly revision: number;
   /** How much can be written to the disk before the history gives way. */
   readonly diskBytes: number;
+  /** The longest value that the node accepts. */
+  readonly valueBytesMax: number;
   /** Whether all running nodes store the job of a write. */
   readonly hasJobs: boolean;
   /**

@@ -1,7 +1,15 @@
 /** What programs get for stored values, and where JSON is wrong. */
 
 import assert from "node:assert/strict";
-import { jsonFault, parseTypedValue } from "../../src/base/mod.ts";
+import {
+  jsonFault,
+  kindOf,
+  limits,
+  LINE_LENGTH_MAX,
+  parseTypedValue,
+  utf8,
+} from "../../src/base/mod.ts";
+import { golden } from "../support/golden.ts";
 import { fc } from "../support/property.ts";
 
 Deno.test("parseTypedValue() reads literals and lists, and rounds no integer", () => {
@@ -43,4 +51,51 @@ Deno.test("jsonFault() agrees with JSON.parse, and names the place", () => {
     }),
     { numRuns: 3_000 },
   );
+});
+
+Deno.test("the parsers that the state machine calls give what format level 5 has frozen", () => {
+  const words = [
+    ..."true True no null ~ 5 007 010 1e3 0x1F 1_0 .inf inf 12:30 2026-01-02 flase € \"a\" 'a'"
+      .split(" "),
+    "",
+  ];
+  const texts = [
+    ...words.flatMap((word) => [word, `[${word}]`, `{a: ${word}}`, `{a = ${word}}`]),
+    ...[
+      "[1,]",
+      "[1,,]",
+      "[1",
+      "[\n1\n]",
+      '{"a":1,"a":2}',
+      "{a: 1, a: 2}",
+      "\ufeff1\r\n",
+      "a: 1",
+      "[- a]",
+    ],
+  ];
+  const lines = texts.map((text) =>
+    JSON.stringify([
+      text,
+      ...["json", "yaml", "toml"].map((syntax) =>
+        kindOf({ value: utf8(text), contentType: `application/${syntax}` }) ?? "-"
+      ),
+    ])
+  );
+  golden(import.meta.url, "kinds_level_5.txt", `${lines.join("\n")}\n`);
+});
+
+Deno.test("no value of the greatest length makes a parser of the state machine throw", () => {
+  for (
+    const [start, part] of [["", "["], ["[", "a"], ["[", "a:"], ['["', "\\n"], ["[", "''"], [
+      "0x",
+      "f",
+    ], ["[", " "]] as const
+  ) {
+    for (const length of [LINE_LENGTH_MAX, limits.valueBytesCeiling]) {
+      const value = utf8(start + part.repeat((length - 2) / part.length));
+      for (const syntax of ["json", "yaml", "toml"]) {
+        assert.equal(kindOf({ value, contentType: `application/${syntax}` }), undefined);
+      }
+    }
+  }
 });

@@ -7,7 +7,6 @@ import { keva } from "./fake_context.ts";
 Deno.test("run() accepts set, ls, rm and del for put, list and delete", async () => {
   const requests = [["set", "k", "v"], ["rm", "k"], ["del", "k"], ["ls"]];
   const cluster = fakeCluster(
-    new Response(null, { status: 204 }),
     done({ revision: 1 }),
     done({ revision: 2, existed: true }),
     done({ revision: 3, existed: true }),

@@ -105,10 +105,12 @@ Deno.test("KevaClient.put() sends the unchanged bytes and the condition", async 
     ["content-type", "application/octet-stream"],
     ["idempotency-key", "k1"],
     ["if-none-match", "*"],
+    ["keva-keep-type", "true"],
   ]);
   assert.deepEqual([...calls[1]?.headers ?? []], [
     ["content-type", "text/plain"],
     ["if-match", '"7"'],
+    ["keva-keep-type", "false"],
   ]);
 });
 

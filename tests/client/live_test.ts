@@ -94,7 +94,7 @@ Deno.test("a live object keeps its last good value, and outlasts its callbacks",
         db.pool === 2 ? new Promise(() => {}) : Promise.reject(new Error(`at ${db.pool}`)),
       onError: ({ message }) => errors.push(message),
     });
-    await keva.put("s/db/pool", "many");
+    await keva.put("s/db/pool", "many", { contentType: "text/plain" });
     await keva.put("s/db/pool", "2,", { contentType: "application/json" });
     await until("both are reported", () => errors.length === 2);
     assert.deepEqual([live.value.db.pool, live.error?.code], [1, "notJson"]);

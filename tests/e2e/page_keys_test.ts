@@ -189,7 +189,9 @@ clusterTest(
       await visit.page.getByLabel("New value").fill(text);
     };
     await edit("debug", "Flase");
-    await visit.sees("Programs will get this one as a string");
+    await visit.button("Save").click();
+    await visit.sees("app/debug holds a boolean");
+    await visit.page.getByLabel("Content type").fill("text/plain");
     await visit.button("Save").click();
     await visit.sees("Flase", ".short-value");
     await edit("ports", "[80,\n443,,]");

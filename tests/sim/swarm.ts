@@ -164,6 +164,8 @@ export type Swarm = {
   readonly expiring: number;
   /** The number of clients that transfer amounts between accounts. */
   readonly tellers: number;
+  /** Whether a client imports settings, and changes them without naming their types. */
+  readonly importsSettings: boolean;
   /** Whether nodes are drained. */
   readonly drains: boolean;
   /** Whether backups are made, and one is restored at the end. */
@@ -333,6 +335,7 @@ export function drawSwarm(seed: number): Swarm {
     snapshotBytes: pick([65_536, 64 * MIB, 64 * MIB]),
     ambushes: random.chance(1, 4),
     priorities: random.chance(1, 4) ? Array.from({ length: nodes }, () => pick([0, 50, 100])) : [],
+    importsSettings: isNewest && random.chance(1, 4),
   };
 }
 

@@ -28,8 +28,10 @@ type World = {
   readonly machine?: Machine | undefined;
 };
 
-/** Only the command line calls `admitReaders` and `resolve`. The size comes from the `Machine`. */
-type NodeDisk = Required<Omit<Disk, "admitReaders" | "resolve" | "sizeBytes">>;
+/** Only the command line asks about users and links. The size comes from the `Machine`. */
+type NodeDisk = Required<
+  Omit<Disk, "admitReaders" | "followLinks" | "copyAccess" | "resolve" | "sizeBytes">
+>;
 
 /** The optional methods of the ports are required here, so that no part of a node is left out. */
 export class SimHost {

@@ -98,7 +98,6 @@ export class Database {
       )),
       steps: write.mutations.map((mutation) => this.#stepOf(mutation)),
       elseSteps: [],
-      mayBeLarge: true,
     });
   }
 

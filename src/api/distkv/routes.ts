@@ -130,6 +130,7 @@ function stepsOf(json: Result<unknown, string>): Parsed<StepRequest[]> {
       key: utf8(key),
       value: utf8(text),
       contentType: TEXT,
+      keepsType: "ifFits",
     })),
   );
 }

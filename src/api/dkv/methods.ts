@@ -19,7 +19,7 @@ const put = unaryEndpoint({
   input: PAIR,
   output: { message: [1, "string"] },
 }, async (pair, { service, caller, options }) => {
-  const put = await service.put(caller, { ...pair, contentType: "" }, options);
+  const put = await service.put(caller, { ...pair, contentType: "", keepsType: "ifFits" }, options);
   return put.ok ? ok({ message: "success" }) : put;
 });
 

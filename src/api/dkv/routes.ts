@@ -65,7 +65,7 @@ export const dkvRoutes: readonly Route[] = [
     ],
     problem: dkvProblem,
     async run({ service, caller, body }) {
-      const put = await service.put(caller, { ...body, contentType: "" });
+      const put = await service.put(caller, { ...body, contentType: "", keepsType: "ifFits" });
       return put.ok ? ok({ message: "success" } as const) : put;
     },
   }),

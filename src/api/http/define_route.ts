@@ -7,7 +7,7 @@
  */
 
 import type { output, ZodType } from "zod";
-import { err, ok, type Result } from "../../base/mod.ts";
+import { err, limits, ok, type Result } from "../../base/mod.ts";
 import type { Caller, Pauser, RequestOptions, Service } from "../../service/mod.ts";
 import { type HttpError, refusal } from "./errors.ts";
 import { parseJsonBody, yieldIfBodyIsLarge } from "./json_body.ts";
@@ -44,6 +44,8 @@ export type JsonBody<T> = {
   readonly example: unknown;
   /** The size limit, by default the server's. For a longer body, `parse` gets an error. */
   readonly bytesMax?: number;
+  /** The most JSON values, by default `limits.jsonValuesMax`. */
+  readonly valuesMax?: number;
   /** Validates the body. It receives the decoded JSON, or the reason why decoding failed. */
   readonly parse: (json: Result<unknown, string>) => Parsed<T>;
 };
@@ -147,12 +149,14 @@ export function parseParameters<Query>(
 }
 
 async function parseBody<T>(
-  { bytesMax = Infinity, parse }: JsonBody<T>,
+  { bytesMax = Infinity, valuesMax = limits.jsonValuesMax, parse }: JsonBody<T>,
   bytes: Uint8Array,
   turns: Pauser,
 ): Promise<Parsed<T>> {
   const body = parse(
-    bytes.length > bytesMax ? err("It is too long.") : await parseJsonBody(bytes, turns),
+    bytes.length > bytesMax
+      ? err("It is too long.")
+      : await parseJsonBody(bytes, turns, { valuesMax }),
   );
   await yieldIfBodyIsLarge(bytes, turns);
   return body;

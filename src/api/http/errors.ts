@@ -131,6 +131,11 @@ const TABLE = {
     "A step of the transaction cannot be done",
     "Correct the step or the item that it is about; nothing of the transaction was done.",
   ),
+  typeMismatch: row(
+    409,
+    "The value does not fit the type of its key",
+    "Correct the value, or change the type by naming a content type, such as text/plain.",
+  ),
   keysAbsent: row(
     409,
     "The nodes of this cluster have no keys",

@@ -39,6 +39,7 @@ export type HeadLimits = {
 export type PathsByEndpointFlag = {
   readonly duplex: ReadonlySet<string>;
   readonly wrappingValues: ReadonlySet<string>;
+  readonly withManyValues: ReadonlySet<string>;
   readonly forAnyHost: ReadonlySet<string>;
   /** The paths of the gRPC methods that may write. */
   readonly writingMethods: ReadonlySet<string>;
@@ -50,6 +51,9 @@ export type RequestLimits = HeadLimits & { readonly bodyBytesMax: number };
 const WRAPPING_BYTES = 64 * 1024;
 
 export function bodyBytesMaxAt(path: string, { bodyBytesMax, paths }: RequestLimits): number {
+  if (paths?.withManyValues.has(path)) {
+    return Math.max(bodyBytesMax, limits.transactionBodyBytesMax);
+  }
   if (paths?.wrappingValues.has(path) !== true) return bodyBytesMax;
   return Math.ceil(bodyBytesMax / 3) * 4 + WRAPPING_BYTES;
 }

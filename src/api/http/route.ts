@@ -21,6 +21,8 @@ export type Handler = (
 ) => Response | Promise<Response>;
 
 export type Route = {
+  /** The body may have `limits.transactionBodyBytesMax`, even if values must be shorter. */
+  readonly hasManyValues?: boolean;
   /** A GET route serves HEAD too. */
   readonly method: "GET" | "PUT" | "POST" | "DELETE";
   /** The path. If it ends in `{key}`, the rest of a request's path is passed as the key. */
@@ -59,7 +61,10 @@ export type Route = {
 
 /** The part of a route that the router needs. Protocols outside of OpenAPI declare only this. */
 export type Endpoint =
-  & Pick<Route, "method" | "path" | "permission" | "isChange" | "handle" | "query" | "problem">
+  & Pick<
+    Route,
+    "method" | "path" | "permission" | "isChange" | "handle" | "query" | "problem" | "hasManyValues"
+  >
   & {
     /** Replaces the `Authorization` header, for protocols that send their token elsewhere. */
     readonly authorization?: ((request: Request) => string | null) | undefined;

@@ -213,7 +213,7 @@ export class RequestReader implements Request {
 
   #bodyBytesMax(): number {
     const target = this.#head.target(this.#buffer, this.#start);
-    return bodyBytesMaxAt(latin1Text(target), this.#limits);
+    return bodyBytesMaxAt(latin1Text(target).replace(/\?.*/, ""), this.#limits);
   }
 
   #nextBody(): "more" | "request" | "error" {

@@ -24,7 +24,12 @@ const get = unaryEndpoint(
 const set = unaryEndpoint(
   { path: "/api.KV/Set", permission: "write", input: PAIR, output: DONE },
   async ({ key, value }, { service, caller, options }) => {
-    const put = await service.put(caller, { key: utf8(key), value, contentType: "" }, options);
+    const put = await service.put(caller, {
+      key: utf8(key),
+      value,
+      contentType: "",
+      keepsType: "ifFits",
+    }, options);
     return put.ok ? ok({ ok: true }) : put;
   },
 );

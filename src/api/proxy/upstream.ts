@@ -47,6 +47,7 @@ const REQUEST_HEADERS = [
     "keva-expires",
     "keva-job",
     "keva-keep-admin",
+    "keva-keep-type",
     "last-event-id",
   ],
 ];

@@ -280,6 +280,7 @@ const roomRoute = jsonRoute({
         diskBytes: count,
         revision: count,
         hasJobs: z.boolean(),
+        valueBytesMax: count,
         limitBytes: count.optional(),
         freeBytes: count.optional(),
         quotas: z.array(z.strictObject({ prefix64: z.string(), freeBytes: z.int() })).readonly()

@@ -58,6 +58,14 @@ const key = textParameter(
 );
 const key64 = base64url("The key", "Z3JlZXRpbmc");
 const writeHeaders = { ...conditionHeaders, ...idempotencyHeader, ...jobHeader };
+const keepTypeHeader = {
+  "Keva-Keep-Type": {
+    description: "Whether Content-Type is only the default for a key that has no type. Without " +
+      "this header, that holds for the defaults of curl and fetch.",
+    schema: { type: "string", enum: ["true", "false"] },
+    example: "true",
+  },
+};
 const done = { done: z.literal("true"), revision: z.int().min(0) };
 const writeErrors = [
   ...[...KEY_ERRORS, ...IDEMPOTENCY_ERRORS, ...WRITE_ERRORS],
@@ -78,19 +86,19 @@ const readParameters = {
 const put = {
   path: KEY_ROUTE_PATH,
   summary: "Store an item under a key",
-  description: "Stores the body under the key, with the content type of the request. The answer " +
-    "comes when a majority of the nodes has it on disk.",
+  description: "Stores the body under the key, with the content type of the request. If that " +
+    "names none, the key keeps its type. The answer comes when a majority of the nodes has it on disk.",
   permission: "write",
   handle: putKey,
   key,
   query: { timeout, ttl, lease, key64 },
-  headers: { ...writeHeaders, ...expiresHeader },
+  headers: { ...writeHeaders, ...expiresHeader, ...keepTypeHeader },
   body: { type: "application/octet-stream", schema: null, example: "hello" },
   responses: success(
     "It is stored.",
     json(() => z.strictObject({ ...done, created: z.boolean() })),
   ),
-  errors: [...writeErrors, ...LEASE_ERRORS, "quotaExceeded"],
+  errors: [...writeErrors, ...LEASE_ERRORS, "quotaExceeded", "typeMismatch"],
 } as const satisfies Omit<Route, "method" | "id">;
 
 export const keyRoutes: readonly Route[] = [
@@ -175,12 +183,21 @@ async function putKey(
   if (!lifetime.ok) return problemResponse(lifetime.error);
   const contentType = request.header("content-type") ?? "";
   const { body: value, bodyRoomBytes: valueRoomBytes } = request;
-  const put = { key, value, valueRoomBytes, contentType, ...lifetime.value };
+  const keepsType = namesType(request, contentType) ? undefined : "always" as const;
+  const put = { key, value, valueRoomBytes, contentType, keepsType, ...lifetime.value };
   const answer = await service.put(caller, put, options.value);
   if (!answer.ok) return problemResponse(answer.error);
   const { revision, created } = answer.value;
   const body = `{"done":"true","revision":${revision},"created":${created}}\n`;
   return written(answer.value, body, true);
+}
+
+/** Without the header, no type counts that curl or `fetch` sends by itself. */
+function namesType(request: Request, contentType: string): boolean {
+  const keeps = request.header("keva-keep-type");
+  if (keeps !== null) return keeps !== "true";
+  return contentType !== "" && contentType !== "application/x-www-form-urlencoded" &&
+    contentType !== "text/plain;charset=UTF-8";
 }
 
 async function deleteKey(

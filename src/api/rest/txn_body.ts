@@ -46,7 +46,7 @@ const stepSchema = () =>
       op: z.literal("put"),
       ...key(),
       ...value(),
-      contentType: z.string().default(""),
+      contentType: z.string().optional(),
       ttl: z.number().min(0.001).max(limits.ttlMsMax / 1000).optional(),
       expiresMs: z.int().min(1).optional(),
       lease: z.string().optional(),
@@ -152,7 +152,8 @@ function stepOf(step: JsonStep): StepRequest {
         kind: "put",
         key,
         value: bytesOf(step, "value"),
-        contentType: step.contentType,
+        contentType: step.contentType ?? "",
+        ...step.contentType === undefined && { keepsType: "always" },
         ...lifetimeOf(step),
       };
     case "append":

@@ -4,7 +4,7 @@
  */
 
 import * as z from "zod";
-import { err, ok } from "../../base/mod.ts";
+import { err, limits, ok } from "../../base/mod.ts";
 import type { Pauser, StepResult, TransactAnswer } from "../../service/mod.ts";
 import { defineRoute } from "../http/define_route.ts";
 import { refusal } from "../http/errors.ts";
@@ -59,10 +59,13 @@ export const transactRoute: Route = defineRoute({
     "revision, or nothing at all. Bytes are text, or base64 under the same name with Base64.",
   permission: "write",
   check: checkContentHeaders,
+  hasManyValues: true,
   query: { timeout },
   headers: { ...idempotencyHeader, ...jobHeader },
   body: {
     schema: transactionSchema,
+    // A step has at most six fields, and is a value itself.
+    valuesMax: 7 * limits.transactionOperationsCeiling + 8,
     example: {
       checks: [{ check: "absent", key: "lock" }],
       then: [
@@ -79,7 +82,13 @@ export const transactRoute: Route = defineRoute({
   errors: [
     ...[...KEY_ERRORS, ...IDEMPOTENCY_ERRORS, ...WRITE_ERRORS, ...LEASE_ERRORS],
     "quotaExceeded",
-    ...["bodyInvalid", "stepFailed", "valueTooLarge", "contentTypeInvalid"] as const,
+    ...[
+      "bodyInvalid",
+      "stepFailed",
+      "typeMismatch",
+      "valueTooLarge",
+      "contentTypeInvalid",
+    ] as const,
     ...["encodingUnsupported", "notImplemented"] as const,
   ],
   async run({ service, caller, body, options }) {

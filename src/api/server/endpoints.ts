@@ -24,6 +24,7 @@ export const endpoints: readonly Endpoint[] = [
 export const pathsByEndpointFlag: PathsByEndpointFlag = {
   duplex: pathsWith("isDuplex"),
   wrappingValues: pathsWith("wrapsValues"),
+  withManyValues: pathsWith("hasManyValues"),
   forAnyHost: pathsWith("isForAnyHost"),
   writingMethods: new Set(
     methods.filter(({ permission, grpcType }) =>
@@ -32,6 +33,8 @@ export const pathsByEndpointFlag: PathsByEndpointFlag = {
   ),
 };
 
-function pathsWith(property: "isDuplex" | "wrapsValues" | "isForAnyHost"): Set<string> {
+function pathsWith(
+  property: "isDuplex" | "wrapsValues" | "hasManyValues" | "isForAnyHost",
+): Set<string> {
   return new Set(endpoints.filter((endpoint) => endpoint[property]).map(({ path }) => path));
 }

@@ -5,28 +5,22 @@ import {
   CommandError,
   EMPTY,
   fromUtf8,
-  isJsonType,
-  jsonFault,
+  kindOf,
   limits,
-  printableText,
   printedKey,
   readOrFail,
   shellPath,
   shellWord,
-  syntaxOf,
 } from "../../base/mod.ts";
 import { type Item, KevaError, type PutOptions } from "../../client/mod.ts";
 import { connectAndName } from "../connect/named_cluster.ts";
 import type { Context } from "../context.ts";
 import { describeError } from "../error.ts";
 import { TEXT_TYPE } from "../formats/entry.ts";
-import { jsonOfStored, warnOfKind, withKeptType } from "../formats/kept_type.ts";
-import { clashWarnings } from "../formats/neighbours.ts";
 import { connectionWords } from "../io/connection_flags.ts";
 import { isBlank } from "../io/input.ts";
 import { onSignals } from "../io/interruption.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
-import { warn } from "../io/messages.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 
 const LINE_FEED = 0x0a;
@@ -37,7 +31,7 @@ const EPILOGUE = `
 The editor is $VISUAL, else $EDITOR, else vi. The value is stored only if nobody has changed the key
 meanwhile, and keeps its content type, expiry and lease. If it cannot be stored, the draft stays in
 a private file, which the message names. A line end that the editor adds at the end is removed.
-An object or list of JSON must stay valid, and an emptied draft stores nothing.
+A typed value must stay of its kind, and an emptied draft stores nothing.
 
 Examples:
   keva edit shop/DATABASE_URL
@@ -85,40 +79,14 @@ export function editCommand(context: Context) {
       const putCommand = (revision = 0) =>
         [
           `keva put ${printedKey(key)} --file ${shellPath(draft.path)}`,
-          `--content-type ${shellWord(contentType)}`,
+          ...isTyped(item) ? [] : [`--content-type ${shellWord(contentType)}`],
           `--if-revision ${revision}`,
           ...lifetimeFlag(item, context.ports.clock.wallTime()),
           ...connectionWords(flags),
         ].join(" ");
-      const written = new TextDecoder("utf-8", { ignoreBOM: true }).decode(value);
-      const fault = isJsonType(contentType) && jsonFault(written);
-      const former = item && jsonOfStored(item);
-      // A plain word in place of a number or a list may be meant as a string.
-      if (fault && former && (former.startsWith("{") || /[[\]{}"]/.test(written))) {
-        throw new CommandError(
-          `the new value of ${printedKey(key)} is not JSON, so nothing was stored: ${
-            printableText(fault.text)
-          }\n` +
-            `${kept}; correct it or choose the type text/plain, and store it:\n  ${
-              putCommand(item.revision)
-            }`,
-        );
-      }
       try {
-        const warnings = fault && !former ? [`is still not JSON: ${fault.text}`] : [];
-        // JSON keeps its type unless this edit has broken it.
-        const mayChangeType = isJsonType(contentType) ? fault && former : syntaxOf(contentType);
-        const next = item && mayChangeType
-          ? withKeptType(item, { value, contentType: TEXT_TYPE }, (text) => warnings.push(text))
-          : { value, contentType };
-        if (item && !mayChangeType) warnOfKind(item, next, (text) => warnings.push(text));
-        const { revision } = await client.put(key, next.value, {
-          ...putOptions(item),
-          contentType: next.contentType,
-        });
+        const { revision } = await client.put(key, value, putOptions(item));
         draft.remove();
-        warnings.push(...await clashWarnings(client, key));
-        for (const text of warnings) warn(context, `${printedKey(key)} ${text}`);
         context.stdout.write(`stored at revision ${revision}\n`);
       } catch (error) {
         if (!(error instanceof KevaError)) throw error;
@@ -137,7 +105,12 @@ function putOptions(item: Item | null): PutOptions {
   if (item === null) return { ifRevision: 0, contentType: TEXT_TYPE };
   const { revision, contentType, lease, expiresMs } = item;
   const lifetime = lease !== undefined ? { lease } : expiresMs !== undefined && { expiresMs };
-  return { ifRevision: revision, contentType, ...lifetime };
+  return { ifRevision: revision, ...!isTyped(item) && { contentType }, ...lifetime };
+}
+
+/** The write of such an item names no type, so that the node checks the new value. */
+function isTyped(item: Item | null): boolean {
+  return item !== null && kindOf(item) !== undefined;
 }
 
 function lifetimeFlag(item: Item | null, nowMs: number): string[] {

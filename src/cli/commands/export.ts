@@ -6,8 +6,14 @@ import { type Consistency, type KevaClient, KevaError, type Moment } from "../..
 import { isStandardOutput } from "../../host/mod.ts";
 import type { Context } from "../context.ts";
 import { connect, type ConnectOptions } from "../connect/connect.ts";
-import { type Format, formatOfFile, formatOption } from "../formats/format_option.ts";
-import { type ItemSink, openSink } from "../formats/item_sink.ts";
+import {
+  checkNumberedLists,
+  formatOfFile,
+  formatOption,
+  numberedListsOption,
+} from "../formats/format_option.ts";
+import { type ItemSink, openSink, type SinkOptions } from "../formats/item_sink.ts";
+import { lossyOption } from "../formats/losses.ts";
 import { cannotWrite } from "../formats/output.ts";
 import { separatorOption } from "../formats/variable_name.ts";
 import { itemCountText, ProgressCounter } from "../io/counter.ts";
@@ -32,19 +38,21 @@ import {
 
 const EPILOGUE = `
 All items are from the same moment. You must be allowed to read the whole prefix. A file or
-directory appears only when it is complete, and only you can read it.
+directory appears only when it is complete. Only you can read a new one; a replaced file keeps its
+owner, group, mode and link.
 
 In the format jsonl, each line is an object with key, value, contentType and, if the item expires or
 has a lease, expiresMs. Binary keys and values are in base64 as key64 and value64. The other formats
 have only values, with their keys relative to PREFIX, for "keva import --prefix" and for programs.
-Where a format cannot say what a value means, a warning names the key.
+They leave out locks. Where a format cannot say what an item means, the export fails, unless you add
+--lossy. The format docker has variables without quotes, for "docker run --env-file".
 
 With --stale, one node writes the items that it has, so it works without a majority of the nodes.
 The latest writes may be missing; "keva status" shows which node has applied the most.
 
 Examples:
   keva export > all.jsonl
-  keva export shop/ --format env > .env
+  keva export shop/ --file .env
   keva export shop/ --revision 2h
   keva export shop/ --format dir --file shop
   keva export --stale --endpoints host1:3801 --file rest.jsonl`;
@@ -54,13 +62,17 @@ export function exportCommand(context: Context) {
     .summary("write keys as a configuration file, a directory or lines of JSON")
     .description("Writes all items whose keys begin with PREFIX, in key order.")
     .addArgument(new Argument("[prefix]", "only keys that begin with this (default: all keys)"))
-    .addOption(formatOption("the format to write (default: jsonl)"))
+    .addOption(
+      formatOption("the format to write (default: what the name of the file shows, or jsonl)"),
+    )
     .option("-f, --file <path>", "write to this file or new directory instead of standard output")
     .option("--prefix <prefix>", "the same as PREFIX")
     .addOption(allKeysOption())
     .addOption(rawPrefixOption())
     .addOption(partialOption())
     .addOption(separatorOption())
+    .addOption(numberedListsOption("write a folder with the keys 0, 1 and so on as a list"))
+    .addOption(lossyOption())
     .addOption(pastRevisionOption(context))
     .option("--stale", "read from one node only, which may lag behind")
     .addOption(consistencyOption().hideHelp())
@@ -72,8 +84,17 @@ export function exportCommand(context: Context) {
       if (argument !== undefined && options.prefix !== undefined) {
         throw usageError("give the prefix as an argument or by --prefix, not both");
       }
-      const { file, format = "jsonl", prefix: text = argument ?? "" } = options;
-      if (options.separator !== undefined && format !== "env") {
+      const { file, prefix: text = argument ?? "" } = options;
+      const format = options.format ?? (file && formatOfFile(file) || "jsonl");
+      if (options.format === undefined && format !== "jsonl" && text === "" && !options.all) {
+        throw usageError(
+          `the name ${
+            printableText(file as string)
+          } shows the format ${format}; name a prefix, or add --format jsonl`,
+        );
+      }
+      checkNumberedLists(format, options);
+      if (options.separator !== undefined && format !== "env" && format !== "docker") {
         throw usageError("--separator is for the names of variables; add --format env");
       }
       const given = parsePrefix(text, options);
@@ -83,10 +104,6 @@ export function exportCommand(context: Context) {
         throw usageError(notAPrefix(text));
       }
       const prefix = format === "jsonl" ? given : asFolder(given);
-      const named = file !== undefined && options.format === undefined && formatOfFile(file);
-      if (named === "env" || named === "yaml" || named === "toml") {
-        warn(context, `${file} gets lines of JSON; add --format ${named} for that format`);
-      }
       const consistency = options.stale ? "stale" : options.consistency;
       const job = { ...options, prefix, format, consistency } as const;
       if (isStandardOutput(file)) await exportItems(context, job, new AbortController().signal);
@@ -95,11 +112,7 @@ export function exportCommand(context: Context) {
     });
 }
 
-type ExportOptions = ConnectOptions & {
-  readonly prefix: Uint8Array;
-  readonly file?: string | undefined;
-  readonly format: Format;
-  readonly separator?: string | undefined;
+type ExportOptions = ConnectOptions & Omit<SinkOptions, "signal"> & {
   readonly partial?: true | undefined;
   readonly rawPrefix?: true | undefined;
   readonly consistency: Consistency;
@@ -111,8 +124,7 @@ async function exportItems(
   options: ExportOptions,
   signal: AbortSignal,
 ): Promise<void> {
-  const { prefix, file, format, separator } = options;
-  const sink = openSink(context, { file, format, prefix, separator, signal });
+  const sink = openSink(context, { ...options, signal });
   const counter = new ProgressCounter(context, { verb: "exported" });
   try {
     const client = await connect(context, options);
@@ -126,7 +138,7 @@ async function exportItems(
   } catch (error) {
     counter.clear();
     sink.abandon();
-    throw error instanceof DiskError ? cannotWrite(file, error) : error;
+    throw error instanceof DiskError ? cannotWrite(options.file, error) : error;
   }
 }
 

@@ -18,9 +18,24 @@ import type { Context } from "../context.ts";
 import type { ConnectOptions } from "../connect/connect.ts";
 import { connectAndName, type NamedCluster } from "../connect/named_cluster.ts";
 import { resolvePath } from "../formats/directory.ts";
-import { type Format, formatOfFile, formatOption } from "../formats/format_option.ts";
-import { changeLines, compare, exceededQuota, store } from "../formats/import_changes.ts";
+import {
+  checkNumberedLists,
+  type Format,
+  formatOfFile,
+  formatOption,
+  numberedListsOption,
+} from "../formats/format_option.ts";
+import { type Change, changeLines, compare } from "../formats/import_changes.ts";
 import type { ImportSource, SourceItem } from "../formats/import_changes.ts";
+import {
+  checkFitsOneRevision,
+  exceededQuota,
+  MAY_BE_STORED,
+  needsParts,
+  storeAtOnce,
+  storeInParts,
+} from "../formats/import_store.ts";
+import { Losses, lossyOption } from "../formats/losses.ts";
 import { ItemImporter } from "../formats/item_importer.ts";
 import {
   printUndo,
@@ -35,7 +50,7 @@ import { openInput } from "../io/input.ts";
 import { abortableChunks, runInterruptibly } from "../io/interruption.ts";
 import { type ExportedItem, ITEM_LINE_BYTES_MAX } from "../formats/item_line.ts";
 import { readJsonValues } from "../formats/json_values.ts";
-import { checkReadable, checkWritable } from "../history/permission.ts";
+import { checkReadable, denialOf } from "../history/permission.ts";
 import { parsePrefix } from "../io/key_argument.ts";
 import { readLines } from "../io/lines.ts";
 import { printNotice, warn } from "../io/messages.ts";
@@ -64,9 +79,12 @@ import {
 import { clashesOf } from "../formats/import_clashes.ts";
 
 const EPILOGUE = `
-With --prefix, FILE is a directory or a file of .env, JSON, YAML or TOML. Nested names are joined by
+With --prefix, FILE is a directory or a file of .env, Docker's variables, JSON, YAML or TOML. Nested names are joined by
 slashes, a list is one value, and values keep their spelling. The whole file is checked first, and
-only what differs is written: in one transaction, if it has at most ${limits.operationsPerCommandMax} changes and fits one request.
+only what differs is written. A file is stored at one revision; with more than ${limits.importSettingsMax} settings or
+${
+  bytesText(limits.importFileBytesMax)
+} it needs --in-parts. What parsers read differently is refused, unless you add --lossy.
 
 Without --prefix, FILE has items as "keva export" writes them: objects with key or key64, value or
 value64 (base64), contentType and expiresMs. The output of "keva list --values --json", "etcdctl get
@@ -98,6 +116,9 @@ type ImportOptions = ConnectOptions & ReachFlags & {
   readonly values?: true | undefined;
   readonly prune?: true | undefined;
   readonly hidden?: true | undefined;
+  readonly inParts?: true | undefined;
+  readonly lossy?: true | undefined;
+  readonly numberedLists?: true | undefined;
   readonly document?: number | undefined;
   readonly parallel: number;
   readonly encoding?: ItemEncoding | undefined;
@@ -122,6 +143,16 @@ export function importCommand(context: Context) {
     .option("--dry-run", "show the changes, and store nothing")
     .addOption(previewValuesOption())
     .option("--prune", "delete the keys under the prefix that FILE does not have")
+    .option(
+      "--in-parts",
+      "store a large FILE in several transactions, between which readers see a mix",
+    )
+    .addOption(
+      numberedListsOption(
+        "store each item of a list under a key, as Traefik reads them: servers/0/url",
+      ),
+    )
+    .addOption(lossyOption())
     .addOption(rawPrefixOption())
     .addOption(allKeysOption())
     .option("--hidden", "include the files of a directory whose names begin with a dot")
@@ -146,12 +177,19 @@ export function importCommand(context: Context) {
       const options = { ...flags, file: path === "-" ? undefined : path };
       const { prefix, format = "jsonl", prune } = options;
       if (prefix !== undefined) return await importConfiguration(context, prefix, options);
-      if (prune || options.document || format !== "jsonl") throw usageError(NEEDS_PREFIX);
+      if (prune || options.document || options.numberedLists || format !== "jsonl") {
+        throw usageError(
+          prune && (options.format ?? formatAt(context, options.file)) === "jsonl"
+            ? NO_PRUNING
+            : NEEDS_PREFIX,
+        );
+      }
       await importItems(context, options);
     });
 }
 
 const PARTLY_STORED = "some changes may be stored; run it again to store the rest";
+const NO_PRUNING = "--prune is for configuration with --prefix, and not for the items of an export";
 const NEEDS_PREFIX =
   'say where the keys go, as with --prefix app/, or with --prefix "" --all for the top';
 
@@ -170,11 +208,11 @@ async function importConfiguration(
   prefixText: string,
   options: ImportOptions,
 ): Promise<void> {
-  const { file, format = formatAt(context, file), hidden = false, document } = options;
+  const { file, format = formatAt(context, file), document } = options;
   if (format === undefined) {
     if (file !== undefined) readOrFail(file, () => context.ports.disk.permissions(file));
     throw usageError(
-      `say the format of ${file ?? "the input"} with --format env, json, yaml or toml`,
+      `say the format of ${file ?? "the input"} with --format env, docker, json, yaml or toml`,
     );
   }
   if (format === "jsonl") {
@@ -185,24 +223,24 @@ async function importConfiguration(
   if (document !== undefined && format !== "yaml") {
     throw usageError("only YAML has several documents; leave out --document");
   }
+  checkNumberedLists(format, options);
   const given = parsePrefix(prefixText, {});
   const prefix = options.rawPrefix ? given : asFolder(given);
   if (options.prune) checkPrefixReach(prefix, options);
   else checkPrefixGiven(prefix, options);
   const { readImportSource } = await import("../formats/configuration.ts");
-  const source = await readImportSource(context, {
-    file,
-    format,
-    prefix,
-    document,
-    withHidden: hidden,
-  });
+  const [losses, inParts] = [new Losses(), format === "dir" || options.inParts];
+  const source = await readImportSource(context, { ...options, format, prefix, losses });
+  if (!inParts && source.items.length > limits.importSettingsMax) {
+    throw needsParts(`the file has more than ${limits.importSettingsMax} settings`);
+  }
+  losses.settle(context, options);
   if (source.items.length === 0) {
     const hint = options.prune ? "; to delete all, use keva delete --prefix" : "";
     throw new CommandError(`${emptyInputText(file)}${hint}`);
   }
   const cluster = await connectAndName(context, options);
-  await importChanges(context, source, { ...options, ...cluster, under: prefix });
+  await importChanges(context, source, { ...options, ...cluster, inParts, under: prefix });
 }
 
 /** An empty file is what a failed command leaves behind, so its import must not succeed. */
@@ -215,45 +253,46 @@ async function importChanges(
   source: ImportSource,
   options: ImportOptions & NamedCluster & { readonly under: Uint8Array },
 ): Promise<void> {
-  const { client, flags, under: prefix, prune = false, dryRun = false } = options;
+  const { client, flags, under: prefix, inParts, dryRun = false } = options;
   const { stdout } = context;
   const plan = await planUndo(context, client, prefix);
   const { asJob, quotas, permissions } = plan;
   for (const { key } of dryRun ? source.items : []) checkReadable(permissions, { key });
-  const { changes, unchanged, leased } = await compare(client, source, { prefix, prune, dryRun });
-  checkWritable(context, permissions, { selections: changes, dryRun });
+  const difference = await compare(client, source, { prefix, dryRun });
+  const { changes, unchanged, leased } = difference;
   if (leased > 0) printNotice(context, `not pruned, because of a lease: ${itemCountText(leased)}`);
-  if (options.prefix !== undefined) {
-    for (const text of await clashesOf(client, changes, prefix)) {
-      warn(context, text);
-    }
-  }
   const compared = changes.filter(({ key }) => coversKey(permissions.read, key));
   const unseen = changes.length - compared.length;
   const added = compared.filter(({ exists }) => !exists).length;
   const deleted = compared.filter(({ item }) => item === undefined).length;
   const counts = `${prefix.length === 0 ? "" : `${printedKey(prefix)}: `}${added} added, ` +
-    `${compared.length - added - deleted} changed, ${deleted} deleted, ${unchanged} unchanged` +
+    `${
+      compared.length - added - deleted
+    } changed, ${deleted} deleted, ${unchanged.length} unchanged` +
     (unseen > 0 ? `, ${unseen} stored that you may not read` : "");
-  const exceeded = exceededQuota(changes, quotas);
-  if (exceeded) {
-    const part = exceeded.prefix.length > prefix.length ? ` of ${printedKey(exceeded.prefix)}` : "";
-    const problem = `the result exceeds the quota${part} by ${bytesText(exceeded.lackingBytes)}`;
-    // The node would refuse only a later transaction, and leave old and new settings mixed.
-    if (!dryRun) {
-      throw new CommandError(`${problem}; delete items or raise the quota\nnothing was stored`);
+  if (dryRun) {
+    for (const change of changes) stdout.write(changeLines(change, showsValues(context, options)));
+    stdout.write(`${counts} (dry run; nothing was stored)\n`);
+  }
+  checkStorable(changes, { ...plan, prefix });
+  if (!inParts) checkFitsOneRevision(difference);
+  if (options.prefix !== undefined) {
+    const losses = new Losses();
+    for (const text of await clashesOf(client, changes, prefix)) losses.add(text);
+    for (const { key } of changes.filter(({ hasOtherEnd }) => hasOtherEnd)) {
+      losses.add(`${printedKey(key)} expires or has a lease, and would become permanent`);
     }
-    warn(context, problem);
+    losses.settle(context, options);
   }
   const fits = checkUndoFits(
     context,
     plan,
     changes.reduce((sum, one) => sum + historyBytesOf(one.key, one.replacedBytes), 0),
   );
-  if (dryRun) {
-    for (const change of changes) stdout.write(changeLines(change, showsValues(context, options)));
-    return stdout.write(`${counts} (dry run; nothing was stored)\n`);
-  }
+  if (dryRun) return;
+  const typeOf = ({ key, contentType }: SourceItem) =>
+    source.namesTypes || coversKey(permissions.read, key) ? contentType : undefined;
+  const store = inParts ? storeInParts : storeAtOnce;
   const revisions: number[] = [];
   const progress = { revisions, isInDoubt: false };
   const scope = fits ? undoScopeOf(plan, { prefix }, { areKeysReadable: unseen === 0 }) : "none";
@@ -261,8 +300,8 @@ async function importChanges(
   const doubtful = () => inDoubt(writesAt(revisions), plan);
   await runInterruptibly(
     context,
-    PARTLY_STORED,
-    (signal) => store(client, changes, { signal, progress, asJob, quotas }),
+    inParts ? PARTLY_STORED : MAY_BE_STORED,
+    (signal) => store(client, difference, { signal, progress, asJob, quotas, typeOf }),
     { beforeExit: () => printUndo(context, target, doubtful()) },
   ).catch((error) => {
     throw withUndo(error, target, progress.isInDoubt ? doubtful() : writesAt(revisions));
@@ -271,6 +310,30 @@ async function importChanges(
   const when = revisions.length === 0 ? "" : ` (revision ${revisions.at(-1)}${parts})`;
   stdout.write(`${counts}${when}\n`);
   printUndo(context, target, writesAt(revisions));
+}
+
+/** What the node would refuse. In parts, it would do so only after storing the earlier ones. */
+function checkStorable(
+  changes: readonly Change[],
+  { permissions, quotas, prefix, valueBytesMax = Infinity }: UndoPlan & {
+    readonly prefix: Uint8Array;
+  },
+): void {
+  for (const { key, item } of changes) {
+    const denial = denialOf(permissions, "write", { key });
+    if (denial) throw denial;
+    if (item === undefined || item.value.length <= valueBytesMax) continue;
+    throw new CommandError(
+      `${item.place}: the value has ${item.value.length} bytes, and ${valueBytesMax} are allowed\nnothing was stored`,
+    );
+  }
+  const exceeded = exceededQuota(changes, quotas);
+  if (exceeded === undefined) return;
+  const part = exceeded.prefix.length > prefix.length ? ` of ${printedKey(exceeded.prefix)}` : "";
+  throw new CommandError(
+    `the result exceeds the quota${part} by ${bytesText(exceeded.lackingBytes)}; ` +
+      "delete items or raise the quota\nnothing was stored",
+  );
 }
 
 async function importItems(context: Context, options: ImportOptions): Promise<void> {
@@ -349,9 +412,15 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
     const source: ImportSource = {
       items: stored,
       replacementOf: (_, item) => item,
-      isLeftOut: () => false,
+      namesTypes: true,
     };
-    return await importChanges(context, source, { ...options, client, flags, under: EMPTY });
+    return await importChanges(context, source, {
+      ...options,
+      client,
+      flags,
+      inParts: true,
+      under: EMPTY,
+    });
   }
   warnOfEndedLeases(context, importer.leaseEnded);
   context.stdout.write(`stored ${itemCountText(counter.items - held - expired)}\n`);

@@ -2,25 +2,32 @@
 
 import {
   bytesEqual,
+  bytesText,
   CommandError,
   concat,
   decodeTextFile,
+  keptType,
+  kindOf,
   limits,
-  printedKey,
+  type TypedBytes,
+  typeMismatchText,
   usageError,
   utf8,
+  type ValueKind,
 } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { readWholeInput } from "../io/input.ts";
-import { warn } from "../io/messages.ts";
 import { isHidden, readDirectory } from "./directory.ts";
-import { type Entry, type Stored, TEXT_TYPE, type WarnOfLine, type WriteOptions } from "./entry.ts";
+import { readDocker, writeDocker } from "./docker.ts";
+import type { Entry, LoseInLine, WriteOptions } from "./entry.ts";
 import { readEnv, writeEnv } from "./env.ts";
 import type { ConfigurationFormat } from "./format_option.ts";
 import type { ImportSource, SourceItem } from "./import_changes.ts";
-import { jsonOfStored, warnOfOtherKind, withKeptType } from "./kept_type.ts";
-import { isExportOf, readNested, TREE_FORMATS, typedValue, writeNested } from "./nested.ts";
-import { FormatError } from "./tree.ts";
+import { needsParts } from "./import_store.ts";
+import type { Losses } from "./losses.ts";
+import { exportsAlike, readNested, TREE_FORMATS, writeNested } from "./nested.ts";
+import { type FileOptions, FormatError, type TreeFormat } from "./tree.ts";
+import { variableValue } from "./variable_value.ts";
 
 /** What copying from a web page or a chat leaves in a line, and parsers do not name. */
 const PASTED = [
@@ -30,13 +37,15 @@ const PASTED = [
   [/[‘’“”„]/, "typographic quotes"],
 ] as const;
 
-export type ReadOptions = {
+export type ReadOptions = Omit<FileOptions, "lose"> & {
   /** Undefined: standard input. */
   readonly file: string | undefined;
   readonly format: ConfigurationFormat;
   readonly prefix: Uint8Array;
-  readonly withHidden: boolean;
-  readonly document?: number | undefined;
+  readonly losses: Losses;
+  readonly hidden?: true | undefined;
+  readonly prune?: true | undefined;
+  readonly inParts?: true | undefined;
 };
 
 /** Reads and checks the whole source. Throws {@link CommandError} with the file and the line. */
@@ -44,8 +53,10 @@ export async function readImportSource(
   context: Context,
   options: ReadOptions,
 ): Promise<ImportSource> {
-  const { file = "standard input", format, prefix, withHidden } = options;
+  const { file = "standard input", format, prefix, losses, hidden, prune } = options;
+  const treeFormat = (TREE_FORMATS as Record<string, TreeFormat>)[format];
   const placeOf = (line: number | undefined) => line === undefined ? file : `${file}, line ${line}`;
+  const nameOf = (key: Uint8Array) => new TextDecoder().decode(key.subarray(prefix.length));
   const itemOf = ({ name, line, ...stored }: Entry): SourceItem => {
     const key = concat([prefix, utf8(name)]);
     if (!name.isWellFormed()) throw new FormatError(line, "the name has only half of a character");
@@ -56,18 +67,22 @@ export async function readImportSource(
     return { key, ...stored, place: format === "dir" ? name : placeOf(line) };
   };
   try {
-    const warnOfLine: WarnOfLine = (line, text) => warn(context, `${placeOf(line)}: ${text}`);
-    const items = (await entriesOf(context, options, warnOfLine)).map(itemOf);
+    const lose: LoseInLine = (line, what) => losses.add(`${placeOf(line)}: ${what}`);
+    const { entries, lists } = await entriesOf(context, { ...options, lose });
+    const isInList = (name: string) =>
+      name.matchAll(/\//g).some(({ index }) => lists?.has(name.slice(0, index + 1)));
     return {
-      items,
-      replacementOf: (stored, item) =>
-        replacementOf(stored, item, {
-          format,
-          warn: (text) => warn(context, `${item.place}: ${printedKey(item.key)} ${text}`),
-        }),
-      isLeftOut: (key) =>
-        format === "dir" && !withHidden &&
-        isHidden(new TextDecoder().decode(key.subarray(prefix.length))),
+      items: entries.map(itemOf),
+      namesTypes: treeFormat !== undefined,
+      replacementOf(stored, item) {
+        if (!treeFormat) return withKeptType(stored, item);
+        if (exportsAlike(treeFormat, nameOf(item.key), [stored, item])) return stored;
+        checkBareWord(stored, item);
+        return item;
+      },
+      ...prune
+        ? { prunes: (key) => format !== "dir" || hidden || !isHidden(nameOf(key)) }
+        : lists?.size && { prunes: (key) => isInList(nameOf(key)) },
     };
   } catch (error) {
     if (!(error instanceof FormatError)) throw error;
@@ -75,43 +90,48 @@ export async function readImportSource(
   }
 }
 
-function replacementOf(
-  stored: Stored,
-  item: Stored,
-  { format, warn }: { format: ConfigurationFormat; warn: (warning: string) => void },
-): Stored {
-  if (format === "env" || format === "dir") {
-    return bytesEqual(stored.value, item.value) ? stored : withKeptType(stored, item, warn);
+/** The node's rule, applied beforehand, so that a dry run and an import in parts fail at once. */
+function withKeptType(stored: TypedBytes, item: SourceItem): TypedBytes {
+  if ([stored.value, variableValue(stored)].some((one) => bytesEqual(one, item.value))) {
+    return stored;
   }
-  if (isExportOf(TREE_FORMATS[format], stored, item)) return stored;
-  const next = withTypeOfFile(stored, item);
-  warnOfOtherKind(stored, next, warn);
-  return next;
+  const type = keptType(stored, item);
+  if (type.ok) return { value: item.value, contentType: type.value };
+  throw mismatch(item, type.error, "change the type with keva put --content-type");
 }
 
-function withTypeOfFile(stored: Stored, item: Stored): Stored {
-  if (item.contentType !== TEXT_TYPE || typedValue(stored) !== undefined) return item;
-  if (bytesEqual(stored.value, item.value)) return stored;
-  // An export writes a JSON document as a string.
-  const next = { ...item, contentType: stored.contentType };
-  return jsonOfStored(next)?.startsWith("{") ? next : item;
+/** In YAML, a mistyped `flase` is a string, so only quotes name that type. */
+function checkBareWord(stored: TypedBytes, item: SourceItem): void {
+  const kind = item.isBareWord && kindOf(stored);
+  if (kind && kind !== "null" && kind !== "string") throw mismatch(item, kind, "put it in quotes");
+}
+
+function mismatch({ place, key }: SourceItem, kind: ValueKind, advice: string): CommandError {
+  return new CommandError(
+    `${place}: ${typeMismatchText(key, kind)}; correct it, or ${advice}\nnothing was stored`,
+  );
 }
 
 async function entriesOf(
   context: Context,
-  { file, format, withHidden, document }: ReadOptions,
-  warnOfLine: WarnOfLine,
-): Promise<Entry[]> {
+  options: ReadOptions & FileOptions,
+): Promise<{ entries: Entry[]; lists?: Set<string> }> {
+  const { file, format, hidden = false, inParts } = options;
   if (format === "dir") {
     if (file === undefined) throw usageError("name the directory to import");
-    return readDirectory(context, file, { withHidden });
+    return { entries: readDirectory(context, file, { withHidden: hidden }) };
   }
   const missing = "there is nothing to import; name a file, or send it through a pipe";
-  const text = decodeTextFile(await readWholeInput(context, { file, missing }));
+  const bytes = await readWholeInput(context, { file, missing });
+  if (!inParts && bytes.length > limits.importFileBytesMax) {
+    throw needsParts(`the file has more than ${bytesText(limits.importFileBytesMax)}`);
+  }
+  const text = decodeTextFile(bytes);
   if (!text.ok) throw new FormatError(undefined, text.error);
   try {
-    if (format === "env") return readEnv(text.value, warnOfLine);
-    return readNested(TREE_FORMATS[format], text.value, { warn: warnOfLine, document });
+    if (format === "env") return { entries: readEnv(text.value, options.lose) };
+    if (format === "docker") return { entries: readDocker(text.value) };
+    return readNested(TREE_FORMATS[format], text.value, options);
   } catch (error) {
     if (!(error instanceof FormatError) || error.line === undefined) throw error;
     const line = text.value.split("\n", error.line)[error.line - 1] ?? "";
@@ -126,7 +146,7 @@ export function configurationText(
   entries: readonly Entry[],
   options: WriteOptions,
 ): string {
-  return format === "env"
-    ? writeEnv(entries, options)
-    : writeNested(TREE_FORMATS[format], entries, options);
+  if (format === "env") return writeEnv(entries, options);
+  if (format === "docker") return writeDocker(entries, options);
+  return writeNested(TREE_FORMATS[format], entries, options);
 }

@@ -2,7 +2,7 @@
 
 import { utf8 } from "../../base/mod.ts";
 import type { Entry } from "./entry.ts";
-import { jsonOfStored } from "./kept_type.ts";
+import { jsonOfStored } from "./variable_value.ts";
 
 /** .NET has no lists or objects in variables, so each of their values gets a variable of its own. */
 export function dotnetVariables(entry: Entry): Pick<Entry, "name" | "value">[] {

@@ -5,18 +5,18 @@
  */
 
 import dotenv from "dotenv";
-import { isJsonType, utf8 } from "../../base/mod.ts";
+import { kindOf, utf8 } from "../../base/mod.ts";
 import {
   cannotExport,
   type Entry,
+  type LoseInLine,
   TEXT_TYPE,
   textOf,
-  type WarnOfLine,
   type WriteOptions,
 } from "./entry.ts";
-import { jsonOfStored } from "./kept_type.ts";
 import { FormatError } from "./tree.ts";
 import { variableName } from "./variable_name.ts";
+import { variableValue } from "./variable_value.ts";
 
 const IGNORED_LINE = /[^\S\n]*(?:#[^\n]*)?(?:\n|$)/y;
 const NAME = /[^\S\n]*(?:export[ \t]+)?([\w.-]+)(?:[ \t]*=|:(?=[ \t]))([ \t]*)/y;
@@ -32,9 +32,11 @@ const REST_OF_LINE = /([^\n]*)\n?/y;
 
 const WINDOWS_PATH = /^([a-z]:|\.\.?|%\w+%|\\)\\/i;
 const ESCAPES: Readonly<Record<string, string>> = { n: "\n", r: "\r" };
+const ESCAPES_DIFFER =
+  "needs escapes, on which shells, Node and dotenv disagree; --format docker needs none";
 
 /** Throws {@link FormatError}. */
-export function readEnv(text: string, warn: WarnOfLine): Entry[] {
+export function readEnv(text: string, lose: LoseInLine): Entry[] {
   const entries = new Map<string, Entry>();
   let [at, nextLine] = [0, 1];
   const take = (pattern: RegExp): RegExpExecArray | null => {
@@ -51,7 +53,6 @@ export function readEnv(text: string, warn: WarnOfLine): Entry[] {
     if (name === undefined) {
       throw new FormatError(line, "it is not NAME=VALUE; correct it, or put # before it");
     }
-    const warnOfValue = (warning: string) => warn(line, `${name} ${warning}`);
     const isQuoted = /["'`]/.test(text[at] ?? "");
     const written = isQuoted
       ? QUOTED_VALUES.values().map(take).find((match) => match !== null)?.[1]
@@ -59,25 +60,28 @@ export function readEnv(text: string, warn: WarnOfLine): Entry[] {
     if (written === undefined) {
       throw new FormatError(line, `the value of ${name} does not end with its closing quote`);
     }
-    const first = entries.get(name);
-    if (first !== undefined) warnOfValue(`is in line ${first.line} too; the last value counts`);
-    const value = utf8(valueOf(written, warnOfValue));
-    entries.set(name, { name, value, contentType: TEXT_TYPE, line });
+    const value = valueOf(written, (what) => lose(line, `${name} ${what}`));
+    if (needsEscapes(value)) lose(line, `${name} ${ESCAPES_DIFFER}`);
+    entries.set(name, { name, value: utf8(value), contentType: TEXT_TYPE, line });
   }
   return [...entries.values()];
 }
 
-function valueOf(written: string, warn: (warning: string) => void): string {
+function valueOf(written: string, lose: (what: string) => void): string {
   const [quote, inner] = [/^["'`]?/.exec(written)?.[0], written.slice(1, -1)];
   if (quote !== "'" && /(?<!\\)\$[{(A-Z_]/.test(written)) {
-    warn("is stored with its $; variables are not expanded");
+    lose(
+      "would be stored with its $, which is not expanded; put it in single quotes if it is text",
+    );
   }
-  if (/^[‘“„].*[’”“]$/.test(written)) warn("is stored with its typographic quotes");
+  if (/^[‘“„].*[’”“]$/.test(written)) lose("would be stored with its typographic quotes");
   if (quote === '"' && WINDOWS_PATH.test(inner) && /(?<!\\)\\[nr]/.test(inner)) {
-    warn("has \\n or \\r, which become line ends; put a path in single quotes");
+    lose("has \\n or \\r, which would become line ends; put a path in single quotes");
   }
   if (quote === "" && written.includes("#")) {
-    warn("is stored with its #; put a space before it if it begins a comment");
+    lose(
+      "has a # that some parsers take for a comment; put a space before it, or the value in quotes",
+    );
     return written;
   }
   if (quote === '"' && /\\[\\"$`]/.test(inner)) {
@@ -87,24 +91,36 @@ function valueOf(written: string, warn: (warning: string) => void): string {
   return dotenv.parse(`VALUE=${written}`)["VALUE"] ?? "";
 }
 
-/** Quotes values so that a shell reads them alike, and runs nothing in them. */
-export function writeEnv(entries: readonly Entry[], { warn, separator }: WriteOptions): string {
+/** The name and the text for each key. Throws `CommandError` if there is none. */
+export function variablesOf(
+  entries: readonly Entry[],
+  { lose, separator }: WriteOptions,
+): { key: string; name: string; text: string }[] {
   const keys = new Map<string, string>();
-  const assignments = entries.map((entry) => {
-    const variable = variableName(entry.name, separator);
-    const name = /^[\w.-]+$/.test(entry.name) ? entry.name : variable;
+  return entries.map((entry) => {
+    const key = entry.name;
+    // An import accepts names with dots and hyphens, so they stay.
+    const name = /^[\w.-]+$/.test(key) ? key : variableName(key, separator);
     const other = keys.get(name);
-    if (name === "") throw cannotExport(entry.name, "the key is the prefix, and has no name");
+    if (name === "") throw cannotExport(key, "the key is the prefix, and has no name");
     if (other !== undefined) {
-      throw cannotExport(entry.name, `${other} becomes ${name} too; rename one of them`);
+      throw cannotExport(key, `${other} becomes ${name} too; rename one of them`);
     }
-    keys.set(name, entry.name);
-    if (name !== variable) {
-      warn(entry.name, `keeps its name, which shells refuse; keva run calls it ${variable}`);
+    keys.set(name, key);
+    const text = textOf({ name: key, value: variableValue(entry) });
+    if (text.includes("\0")) lose(key, "has a zero byte, which no variable can hold");
+    if (kindOf(entry) === "null") {
+      lose(key, `is null, which variables lack; it would be the text "${text}"`);
     }
-    const doubt = doubtOf(entry);
-    if (doubt) warn(entry.name, doubt);
-    return `${name}=${quotedValue(textOf(entry))}\n`;
+    return { key, name, text };
+  });
+}
+
+/** Quotes values so that a shell reads them alike, and runs nothing in them. */
+export function writeEnv(entries: readonly Entry[], options: WriteOptions): string {
+  const assignments = variablesOf(entries, options).map(({ key, name, text }) => {
+    if (needsEscapes(text)) options.lose(key, ESCAPES_DIFFER);
+    return `${name}=${quotedValue(text)}\n`;
   });
   // Node ends a value at an escaped quote, and its further lines then swallow the next variable.
   const spills = (one: string) =>
@@ -112,19 +128,8 @@ export function writeEnv(entries: readonly Entry[], { warn, separator }: WriteOp
   return [...assignments.filter((one) => !spills(one)), ...assignments.filter(spills)].join("");
 }
 
-/** Why a program may not get the meaning of this value from a `.env` file. */
-function doubtOf(entry: Entry): string | undefined {
-  const [text, json] = [textOf(entry), jsonOfStored(entry)];
-  if (text.includes("\0")) return "has a zero byte, which no variable can hold";
-  if (![text, `'${text}'`, `"${text}"`].includes(quotedValue(text))) {
-    return "needs escapes, on which shells, Node and dotenv disagree; keva run passes it unchanged";
-  }
-  if (/\$[\w{]/.test(text)) return "has a $, which Bun and dotenv-expand take for a variable";
-  if (json === undefined || json === `"${text}"`) return undefined;
-  if (json === "null") return `is null, which .env lacks; it is written as the text "${text}"`;
-  if (json.startsWith('"')) return "is a JSON string, and is written with its quotes";
-  if (isJsonType(entry.contentType) || json === text) return undefined;
-  return `keeps its spelling of ${entry.contentType}, which the program must understand`;
+function needsEscapes(text: string): boolean {
+  return ![text, `'${text}'`, `"${text}"`].includes(quotedValue(text));
 }
 
 function quotedValue(text: string): string {

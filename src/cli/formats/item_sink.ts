@@ -5,6 +5,7 @@ import {
   CommandError,
   concat,
   fromUtf8,
+  isLockKey,
   limits,
   printedKey,
   usageError,
@@ -12,40 +13,44 @@ import {
 } from "../../base/mod.ts";
 import { isStandardOutput } from "../../host/mod.ts";
 import type { Context } from "../context.ts";
-import { warn } from "../io/messages.ts";
 import { type ExportedItem, formatItem } from "./item_line.ts";
 import { writeDirectory } from "./directory.ts";
-import type { Entry } from "./entry.ts";
+import type { Entry, WriteOptions } from "./entry.ts";
 import type { Format } from "./format_option.ts";
+import { Losses } from "./losses.ts";
 import { type ExportWriter, openExportWriter } from "./output.ts";
 
 export type ItemSink = Omit<ExportWriter, "write"> & {
   add(item: ExportedItem): Promise<void> | void;
 };
 
-export type SinkOptions = {
-  readonly file: string | undefined;
+export type SinkOptions = Omit<WriteOptions, "lose"> & {
+  readonly file?: string | undefined;
   readonly format: Format;
   readonly prefix: Uint8Array;
-  readonly separator?: string | undefined;
+  readonly lossy?: true | undefined;
   readonly signal: AbortSignal;
 };
 
-export function openSink(
-  context: Context,
-  { file, format, prefix, separator, signal }: SinkOptions,
-): ItemSink {
+export function openSink(context: Context, options: SinkOptions): ItemSink {
+  const { file, format, prefix, signal } = options;
+  const losses = new Losses();
+  const lose = (name: string, what: string) =>
+    losses.add(`${printedKey(concat([prefix, utf8(name)]))} ${what}`);
   if (format === "dir") {
     if (isStandardOutput(file)) throw usageError("name the new directory with --file");
-    return collecting(prefix, (entries) => writeDirectory(context, file, { entries, signal }));
+    return collecting({ prefix, lose }, (entries) => {
+      losses.settle(context, options);
+      return writeDirectory(context, file, { entries, signal });
+    });
   }
   const output = openExportWriter(context, file);
   if (format === "jsonl") return streaming(output);
-  const sink = collecting(prefix, async (entries) => {
+  const sink = collecting({ prefix, lose }, async (entries) => {
     const { configurationText } = await import("./configuration.ts");
-    const warnOfKey = (name: string, text: string) =>
-      warn(context, `${printedKey(concat([prefix, utf8(name)]))} ${text}`);
-    await output.write(configurationText(format, entries, { separator, warn: warnOfKey }));
+    const text = configurationText(format, entries, { ...options, lose });
+    losses.settle(context, options);
+    await output.write(text);
     await output.finish();
   });
   return { ...sink, abandon: () => output.abandon() };
@@ -65,18 +70,27 @@ function streaming(output: ExportWriter): ItemSink {
 }
 
 /** Collects all items first, so that nothing is written if the format cannot hold one of them. */
-function collecting(prefix: Uint8Array, write: (entries: Entry[]) => Promise<void>): ItemSink {
-  const entries: Entry[] = [];
+function collecting(
+  { prefix, lose }: Pick<SinkOptions, "prefix"> & Pick<WriteOptions, "lose">,
+  write: (entries: Entry[]) => Promise<void>,
+): ItemSink {
+  const entries: (Entry & { readonly ends: boolean })[] = [];
   let bytes = 0;
   return {
-    add({ key, value, contentType }) {
+    add({ key, value, contentType, lease, expiresMs }) {
+      if (isLockKey(key, lease)) return;
       const name = fromUtf8(key.subarray(prefix.length));
       if (!name.ok) {
         throw new CommandError(
           `the key ${printedKey(key)} is not text; --format jsonl can hold it`,
         );
       }
-      entries.push({ name: name.value, value, contentType });
+      entries.push({
+        name: name.value,
+        value,
+        contentType,
+        ends: (lease ?? expiresMs) !== undefined,
+      });
       bytes += key.length + value.length;
       if (bytes <= limits.configurationBytesMax) return;
       const most = bytesText(limits.configurationBytesMax);
@@ -89,6 +103,12 @@ function collecting(prefix: Uint8Array, write: (entries: Entry[]) => Promise<voi
       return true;
     },
     async finish() {
+      for (const { name } of entries.filter(({ ends }) => ends)) {
+        lose(
+          name,
+          "expires or has a lease, which only --format jsonl can say; it would be permanent",
+        );
+      }
       if (entries.length > 0) return await write(entries);
       // A program must not be left with an empty configuration because of a typo.
       throw new CommandError(

@@ -1,14 +1,13 @@
 /** JSON files. Comments and trailing commas are accepted, as many configuration files have them. */
 
 import { parse, type ValueNode } from "@humanwhocodes/momoa";
-import { literalOf } from "../../base/mod.ts";
+import { literalOf, type Tree } from "../../base/mod.ts";
 import { addMember, FormatError, hasMembers, newMapping, quoted } from "./tree.ts";
-import type { Tree, TreeFormat } from "./tree.ts";
+import type { TreeFormat } from "./tree.ts";
 
 export const json: TreeFormat = {
   syntax: "json",
   read,
-  readValue: read,
   write: (root) => `${indented(root, "")}\n`,
   inline,
 };

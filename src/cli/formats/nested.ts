@@ -1,53 +1,77 @@
 /**
  * Converts between trees and keys. The names of nested mappings are joined by slashes. A list is one
- * value, so that it changes as a whole. A value that is no string gets the content type of its syntax,
- * which lets an export tell `8080` from `"8080"`.
+ * value, so that it changes as a whole, and so is a mapping whose names cannot be parts of keys. A
+ * value that is no string gets the content type of its syntax, which lets an export tell `8080` from
+ * `"8080"`.
  */
 
 import {
   bytesText,
   fromUtf8,
+  kindOf,
   limits,
-  literalOf,
+  lineTree,
+  type Mapping,
+  type Member,
+  NAME_DEPTH_MAX,
   NameTree,
   type Syntax,
   syntaxOf,
+  type Tree,
+  type TypedBytes,
   typedJson,
   utf8,
 } from "../../base/mod.ts";
-import {
-  type Entry,
-  type Stored,
-  TEXT_TYPE,
-  textOf,
-  type WarnOfLine,
-  type WriteOptions,
-} from "./entry.ts";
+import { type Entry, TEXT_TYPE, textOf, type WriteOptions } from "./entry.ts";
 import { fitsJson, json } from "./json.ts";
-import { jsonOfStored } from "./kept_type.ts";
 import { toml } from "./toml.ts";
-import { disputeOf, translated } from "./translate.ts";
-import { FormatError, hasMembers, newMapping, quoted } from "./tree.ts";
-import type { FileOptions, Mapping, Member, Tree, TreeFormat } from "./tree.ts";
+import { translated } from "./translate.ts";
+import {
+  type FileOptions,
+  FormatError,
+  hasMembers,
+  isKeyPart,
+  newMapping,
+  quoted,
+  type TreeFormat,
+} from "./tree.ts";
 import { yaml } from "./yaml.ts";
 
 export const TREE_FORMATS = { json, yaml, toml };
 
-/** Throws {@link FormatError}. */
-export function readNested(format: TreeFormat, text: string, options: FileOptions): Entry[] {
-  const entries = new Map<string, Entry>();
-  const names = new NameTree<null>();
+/** `lists` has the folders of the numbered lists. Throws {@link FormatError}. */
+export function readNested(
+  format: TreeFormat,
+  text: string,
+  options: FileOptions,
+): { entries: Entry[]; lists: Set<string> } {
+  const { lose, numberedLists } = options;
+  const [entries, lists] = [new Map<string, Entry>(), new Set<string>()];
   let bytes = 0;
-  const add = (name: string, { value, line }: Member): void => {
+  const add = (name: string, { value, line }: Member, depth: number): void => {
+    if (numberedLists && value.kind === "list") {
+      if (value.items.length === 0) lose(line, `${name} is an empty list, which would have no key`);
+      lists.add(`${name}/`);
+      return value.items.forEach((item, at) =>
+        add(`${name}/${at}`, { value: item, line }, depth + 1)
+      );
+    }
+    if (isFolder(value, depth)) {
+      if (numberedLists && isNumbered(value)) lose(line, `${name} would be exported as a list`);
+      return value.members.forEach((one, inner) => add(`${name}/${inner}`, one, depth + 1));
+    }
     const first = entries.get(name);
     if (first !== undefined) {
       throw new FormatError(line, `line ${first.line} has the key ${name} too; remove one of them`);
     }
-    const entry = { name, line, ...storedValue(format, value, line) };
+    const isBareWord = value.kind === "string" && value.isBare === true;
+    const entry = { name, line, isBareWord, ...storedValue(format, value, line) };
     entries.set(name, entry);
-    names.set(name, null);
-    for (const doubt of new Set(doubtsOf(value, format.syntax))) {
-      options.warn(line, `${name} ${doubt}`);
+    if (!("text" in value) && !kindOf(entry)) {
+      lose(line, `${name} is too long, and would be a string`);
+    }
+    if (value.kind !== "string") {
+      exportedValue(format, entry, (what) => lose(line, `${name} ${what}`));
     }
     bytes += name.length + entry.value.length;
     if (bytes <= limits.configurationBytesMax) return;
@@ -56,57 +80,31 @@ export function readNested(format: TreeFormat, text: string, options: FileOption
       `the keys take more than ${bytesText(limits.configurationBytesMax)}`,
     );
   };
-  const visit = ({ members }: Mapping, path: string): void => {
-    for (const [name, member] of members) {
-      if (hasMembers(member.value)) visit(member.value, `${path}${name}/`);
-      else add(path + name, member);
-    }
-  };
   try {
-    const root = rootOf(format.read(text, options));
-    visit(root, "");
-    checkNesting(root, names, { path: "", warn: options.warn });
+    for (const [name, member] of rootOf(format.read(text, options)).members) {
+      if (!isKeyPart(name)) {
+        lose(
+          member.line,
+          `the name ${quoted(name)} would be nested otherwise in exports and live objects`,
+        );
+      }
+      add(name, member, 0);
+    }
   } catch (error) {
     throw error instanceof RangeError
       ? new FormatError(undefined, "it is nested too deeply")
       : error;
   }
-  return [...entries.values()];
+  return { entries: [...entries.values()], lists };
 }
 
-function doubtsOf(tree: Tree, syntax: Syntax): string[] {
-  if (tree.kind === "list") return tree.items.flatMap((one) => doubtsOf(one, syntax));
-  if (tree.kind === "mapping") {
-    return [...tree.members.values()].flatMap(({ value }) => doubtsOf(value, syntax));
-  }
-  const literal = tree.kind === "literal" ? literalOf(tree.text, syntax) : undefined;
-  if (literal?.isDisputed) return [disputeOf(tree.text)];
-  if (literal?.kind !== "notFinite") return [];
-  return [`has ${tree.text}, which is a string in JSON and in live objects`];
+/** Whether an import makes a key of each member, if the tree's own key has `depth` slashes. */
+function isFolder(tree: Tree, depth: number): tree is Mapping {
+  return hasMembers(tree) && depth < NAME_DEPTH_MAX && tree.members.keys().every(isKeyPart);
 }
 
-/** Warns of each name of a file that is at another place when its keys are nested again. */
-function checkNesting(
-  { members }: Mapping,
-  nested: NameTree<null>,
-  { path, warn }: { path: string; warn: WarnOfLine },
-): void {
-  for (const [name, { value, line }] of members) {
-    const found = nested.members.get(name);
-    if (found instanceof NameTree && hasMembers(value)) {
-      checkNesting(value, found, { path: `${path}${name}/`, warn });
-    } else if (found === undefined || hasMembers(value)) {
-      const reason = name.includes("/")
-        ? "has a slash"
-        : name === ""
-        ? "is empty"
-        : "cannot be a folder";
-      warn(
-        line,
-        `${quoted(name)} ${reason}, so exports and live objects nest ${path}${name} differently`,
-      );
-    }
-  }
+function isNumbered({ members }: Mapping): boolean {
+  return members.size > 0 && members.keys().every((_, at) => members.has(String(at)));
 }
 
 function rootOf(tree: Tree): Mapping {
@@ -117,11 +115,7 @@ function rootOf(tree: Tree): Mapping {
   throw new FormatError(undefined, message);
 }
 
-function storedValue(
-  source: TreeFormat,
-  tree: Tree,
-  line: number | undefined,
-): Stored {
+function storedValue(source: TreeFormat, tree: Tree, line: number | undefined): TypedBytes {
   if (tree.kind !== "string") {
     // Most programs that read the key will know JSON.
     const format = fitsJson(tree) ? json : source;
@@ -135,74 +129,84 @@ function storedValue(
 export function writeNested(
   format: TreeFormat,
   entries: readonly Entry[],
-  { warn }: WriteOptions,
+  options: WriteOptions,
 ): string {
   const root = new NameTree<Tree | undefined>((tree) =>
     tree?.kind === "mapping" && tree.members.size === 0
   );
   for (const entry of entries) {
-    const warnings = new Set<string>();
-    root.set(entry.name, exportedValue(format, entry, (warning) => warnings.add(warning)));
-    for (const warning of warnings) warn(entry.name, warning);
+    root.set(entry.name, exportedValue(format, entry, (what) => options.lose(entry.name, what)));
   }
-  return format.write(mappingOf(root, warn));
+  return format.write(mappingOf(root, "", options));
 }
 
 function exportedValue(
   format: TreeFormat,
   entry: Entry,
-  warn: (warning: string) => void,
+  lose: (what: string) => void,
 ): Tree | undefined {
-  const [tree, from] = [typedValue(entry), syntaxOf(entry.contentType)];
-  if (tree && from) return translated(tree, { from, to: format.syntax, warn });
-  if (from === "json") {
-    warn(
-      jsonOfStored(entry) === undefined
-        ? "is not the JSON that its type says, and is written as a string"
-        : "is a JSON document, and is written as a string so that it stays one key",
-    );
+  const { tree, from } = typedValue(entry) ?? {};
+  if (tree && isFolder(tree, entry.name.split("/").length - 1)) {
+    lose("is an object in one key, which an import would split; it would be a string");
+  } else if (tree && from) return translated(tree, { from, to: format.syntax, lose });
+  else if (syntaxOf(entry.contentType) === "json") {
+    lose("is not the JSON that its type says, or has a name twice; it would be a string");
   }
   return { kind: "string", text: textOf(entry) };
 }
 
-/** Whether `item` is what an export and an import in this format make of a typed value. */
-export function isExportOf(format: TreeFormat, stored: Stored, item: Stored): boolean {
-  if (typedValue(stored) === undefined) return false;
-  const [before, after] = [stored, item].map((one) => {
-    const tree = exportedValue(format, { ...one, name: "" }, () => {});
+/** Whether an export in this format has the same for both values of a key. */
+export function exportsAlike(
+  format: TreeFormat,
+  name: string,
+  values: readonly TypedBytes[],
+): boolean {
+  if (!values.every(({ value }) => fromUtf8(value).ok)) return false;
+  const [one, other] = values.map((stored) => {
+    const tree = exportedValue(format, { ...stored, name }, () => {});
     return tree && format.inline(tree);
   });
-  return before === after;
+  return one === other;
 }
 
-function mappingOf({ members }: NameTree<Tree | undefined>, warn: WriteOptions["warn"]): Mapping {
+function mappingOf(
+  { members }: NameTree<Tree | undefined>,
+  path: string,
+  options: WriteOptions,
+): Mapping {
   const mapping = newMapping();
   for (const [name, one] of members) {
-    const value = one instanceof NameTree
-      ? mappingOf(one, (inner, warning) => warn(`${name}/${inner}`, warning))
-      : one.value;
-    if (value) mapping.members.set(name, { value });
-    if ("beside" in one) {
-      warn(name, "is both a value and a folder, so the keys in it keep their slash");
+    if (!isKeyPart(name) && path !== "") {
+      options.lose(path + name, "cannot be nested, so an import would make one key of its folder");
+    } else if ("beside" in one) {
+      options.lose(
+        path + name,
+        "is both a value and a folder, so the keys in it would keep their slash",
+      );
     }
+    let value = one instanceof NameTree ? mappingOf(one, `${path}${name}/`, options) : one.value;
+    if (options.numberedLists && value?.kind === "mapping" && isNumbered(value)) {
+      const { members } = value;
+      const items = Array.from(members, (_, at) => (members.get(String(at)) as Member).value);
+      value = { kind: "list", items };
+    }
+    if (value) mapping.members.set(name, { value });
   }
   return mapping;
 }
 
-/**
- * What a stored value stands for. Undefined if it is exported as its text. That includes a stored JSON
- * object, or the next import would split it into several keys.
- */
-export function typedValue({ value, contentType }: Stored): Tree | undefined {
-  const syntax = syntaxOf(contentType);
-  const text = syntax && fromUtf8(value);
-  if (!syntax || !text?.ok) return undefined;
-  // A whole file with comments stays a string, or the next import would lose them.
-  const mayBeFile = syntax === "json" || /[\n#]/.test(text.value);
-  if (mayBeFile && typedJson(text.value, contentType) === undefined) return undefined;
+/** What a stored value stands for, with the syntax of its literals. Undefined if it is text. */
+function typedValue({ value, contentType }: TypedBytes): { tree: Tree; from: Syntax } | undefined {
+  const from = syntaxOf(contentType);
+  const text = from && fromUtf8(value);
+  if (!from || !text?.ok) return undefined;
+  const tree = from === "json" ? undefined : lineTree(text.value.trim(), from);
+  if (tree) return { tree, from };
+  const document = typedJson(text.value, contentType);
   try {
-    const tree = TREE_FORMATS[syntax].readValue(text.value.trim());
-    return tree.kind === "string" && syntax !== "json" || hasMembers(tree) ? undefined : tree;
+    return document === undefined
+      ? undefined
+      : { tree: json.read(document, { lose() {} }), from: "json" };
   } catch (error) {
     if (error instanceof FormatError || error instanceof RangeError) return undefined;
     throw error;

@@ -62,8 +62,8 @@ class FileOutput implements ExportWriter {
   constructor(context: Context, path: string) {
     const { disk } = context.ports;
     this.#context = context;
-    this.#path = path;
-    this.#unfinished = unfinishedPath(context, path);
+    this.#path = disk.followLinks?.(path) ?? path;
+    this.#unfinished = unfinishedPath(context, this.#path);
     this.#file = disk.open(this.#unfinished, "create");
   }
 
@@ -86,6 +86,7 @@ class FileOutput implements ExportWriter {
           "check the prefix, or delete the file",
       );
     }
+    this.#context.ports.disk.copyAccess?.(this.#path, this.#unfinished);
     await this.#file.sync();
     this.#close();
     this.#context.ports.disk.rename(this.#unfinished, this.#path);

@@ -1,13 +1,13 @@
 /** TOML files. Numbers and dates keep their spelling. */
 
 import { type AST, getStaticTOMLValue, ParseError, parseTOML } from "toml-eslint-parser";
-import { addMember, FormatError, hasMembers, newMapping, quoted } from "./tree.ts";
-import type { Mapping, Tree, TreeFormat } from "./tree.ts";
+import type { Mapping, Tree } from "../../base/mod.ts";
+import { addMember, FormatError, hasMembers, isKeyPart, newMapping, quoted } from "./tree.ts";
+import type { TreeFormat } from "./tree.ts";
 
 export const toml: TreeFormat = {
   syntax: "toml",
   read,
-  readValue,
   write: (root) => table(root, []).trimStart(),
   inline,
 };
@@ -22,12 +22,6 @@ function read(text: string): Mapping {
     }
   }
   return root;
-}
-
-function readValue(text: string): Tree {
-  const [first, second] = read(`value = ${text}`).members.values();
-  if (first === undefined || second !== undefined) throw new FormatError(1, "it is not one value");
-  return first.value;
 }
 
 function parse(text: string): AST.TOMLProgram {
@@ -80,8 +74,10 @@ function treeOf(node: AST.TOMLContentNode, source: string): Tree {
 function table({ members }: Mapping, path: readonly string[]): string {
   let [pairs, tables] = ["", ""];
   for (const [name, { value }] of members) {
-    if (hasMembers(value)) tables += table(value, [...path, name]);
-    else pairs += `${nameOf(name)} = ${inline(value)}\n`;
+    // A mapping that is stored whole stays in one line, which keeps the order of its members.
+    if (hasMembers(value) && value.members.keys().every(isKeyPart)) {
+      tables += table(value, [...path, name]);
+    } else pairs += `${nameOf(name)} = ${inline(value)}\n`;
   }
   const head = path.length === 0 || pairs === "" ? "" : `\n[${path.map(nameOf).join(".")}]\n`;
   return head + pairs + tables;
@@ -94,15 +90,6 @@ function inline(tree: Tree): string {
   }
   const pairs = [...tree.members].map(([name, { value }]) => `${nameOf(name)} = ${inline(value)}`);
   return `{${pairs.join(", ")}}`;
-}
-
-export function isTomlLiteral(text: string): boolean {
-  try {
-    return readValue(text).kind === "literal";
-  } catch (error) {
-    if (error instanceof FormatError) return false;
-    throw error;
-  }
 }
 
 function nameOf(name: string): string {

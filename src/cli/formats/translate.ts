@@ -1,14 +1,16 @@
 /** Respells a value for another format, so that parsers of that format read the same. */
 
-import { isRoundedInteger, literalOf, type Syntax } from "../../base/mod.ts";
-import { isTomlLiteral } from "./toml.ts";
-import { newMapping, type Tree } from "./tree.ts";
+import { literalOf, type Syntax, type Tree } from "../../base/mod.ts";
+import { newMapping } from "./tree.ts";
+
+/** The dates and times that both YAML and TOML 1.0 have. */
+const COMMON_TIME = /^\d{4}-\d\d-\d\d([T ]\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)?)?$/;
 
 type Translation = {
   readonly from: Syntax;
   readonly to: Syntax;
   /** Takes the rest of a sentence that begins with the key. It quotes no value, which may be secret. */
-  readonly warn: (warning: string) => void;
+  readonly lose: (what: string) => void;
 };
 
 /** Undefined for a null in TOML, where a missing name comes closest. */
@@ -26,54 +28,41 @@ export function translated(tree: Tree, how: Translation): Tree | undefined {
     }
     return mapping;
   }
-  if (tree.kind === "literal") return translatedLiteral(tree.text, how);
-  if (!tree.text.isWellFormed()) how.warn("has half of a character, which many parsers refuse");
+  if (tree.kind === "literal") {
+    return how.from === how.to ? tree : translatedLiteral(tree.text, how);
+  }
+  if (!tree.text.isWellFormed()) how.lose("has half of a character, which many parsers refuse");
   return tree;
 }
 
 function translatedLiteral(text: string, how: Translation): Tree | undefined {
-  const { from, to, warn } = how;
-  if (from === "yaml" && to === "yaml") return { kind: "literal", text };
-  const literal = literalOf(text, from);
-  if (literal === undefined) return { kind: "string", text };
-  const { kind, json, isDisputed } = literal;
+  const { from, to, lose } = how;
+  const { kind, json } = literalOf(text, from) ?? {};
   if (kind === "null" && to === "toml") {
-    warn('has null, which TOML lacks; it is left out, or written as "" in a list');
-    return undefined;
+    return void lose('has null, which TOML lacks; it would be left out, or be "" in a list');
   }
   let spelling = json;
-  if (kind === "number") spelling = numberIn(from === to ? text : json as string, how);
-  if (kind === "time" && to !== "json") spelling = timeIn(text, to);
+  if (kind === "number") spelling = numberIn(json as string, how);
+  if (kind === "time" && to !== "json" && COMMON_TIME.test(text)) spelling = text;
   if (kind === "notFinite" && to === "toml") spelling = text.replace(".", "").toLowerCase();
   if (kind === "notFinite" && to === "yaml") {
     spelling = text.endsWith("nan") ? ".nan" : text.replace("inf", ".inf");
   }
-  if (isDisputed) warn("has a literal on which YAML 1.1 and 1.2 disagree; put it in quotes");
-  else if (spelling === undefined) {
-    warn(`has a literal that ${to.toUpperCase()} lacks; it is written as a string`);
+  if (spelling !== undefined) return { kind: "literal", text: spelling };
+  if (kind !== "unclear") {
+    lose(
+      `has a ${
+        kind === "time" ? "date or time" : "number"
+      } that ${to.toUpperCase()} lacks; it would be a string`,
+    );
   }
-  return spelling === undefined ? { kind: "string", text } : { kind: "literal", text: spelling };
+  return { kind: "string", text };
 }
 
-/** The warning for a disputed literal of YAML. */
-export function disputeOf(text: string): string {
-  const meaning = literalOf(text, "yaml")?.json ?? `the string "${text}"`;
-  return `has ${text}, on which YAML 1.1 and 1.2 disagree, and which counts as ${meaning}; ` +
-    "write true, false or a plain number, or put it in quotes";
-}
-
-function numberIn(text: string, { to, warn }: Translation): string {
-  if (to === "json" && isRoundedInteger(text)) warn("has a number that JavaScript rounds");
+function numberIn(text: string, { to, lose }: Translation): string {
   if (to === "toml" && /^-?\d+$/.test(text) && BigInt.asIntN(64, BigInt(text)) !== BigInt(text)) {
-    warn("has a number of over 64 bits, which parsers of TOML may refuse");
+    lose("has a number of over 64 bits, which parsers of TOML may refuse");
   }
   // YAML 1.1 takes an exponent only after a point, and with a sign.
   return to === "yaml" ? text.replace(/^-?\d+(?=e)/i, "$&.0").replace(/e(?=\d)/i, "$&+") : text;
-}
-
-function timeIn(text: string, to: Syntax): string | undefined {
-  // Only TOML 1.1 can leave out the seconds.
-  const full = text.toUpperCase().replace(/^(.{10}[T ])?\d\d:\d\d(?!:)/, "$&:00");
-  const fits = to === "toml" ? isTomlLiteral(full) : literalOf(full, to)?.kind === "time";
-  return fits ? full : undefined;
 }

@@ -1,29 +1,20 @@
-/** What JSON, YAML and TOML have in common: a tree whose values keep their spelling. */
+/** What the readers and writers of JSON, YAML and TOML share. */
 
-import type { Syntax } from "../../base/mod.ts";
-import type { WarnOfLine } from "./entry.ts";
-
-export type Tree =
-  /** A literal is a value that is no string, such as `007`, `no` or a date. */
-  | { readonly kind: "string" | "literal"; readonly text: string }
-  | { readonly kind: "list"; readonly items: Tree[] }
-  | Mapping;
-
-export type Mapping = { readonly kind: "mapping"; readonly members: Map<string, Member> };
-export type Member = { readonly value: Tree; readonly line?: number };
+import type { Mapping, Member, Syntax, Tree } from "../../base/mod.ts";
+import type { LoseInLine } from "./entry.ts";
 
 export type FileOptions = {
-  readonly warn: WarnOfLine;
+  readonly lose: LoseInLine;
   /** Which document of a YAML file to read, from 1. */
   readonly document?: number | undefined;
+  /** Each item of a list gets a key, as in `servers/0`. */
+  readonly numberedLists?: true | undefined;
 };
 
 export type TreeFormat = {
   readonly syntax: Syntax;
   /** Reads a file. Throws {@link FormatError}. */
   read(text: string, options: FileOptions): Tree;
-  /** Reads what `inline` has written. Throws {@link FormatError}. */
-  readValue(text: string): Tree;
   write(root: Mapping): string;
   /** Writes a value in one line. Its literals must be those of this format. */
   inline(value: Tree): string;
@@ -51,6 +42,11 @@ export function addMember({ members }: Mapping, name: string, member: Member): v
 /** Whether this is a mapping with members. Any other tree is the value of a single key. */
 export function hasMembers(tree: Tree): tree is Mapping {
   return tree.kind === "mapping" && tree.members.size > 0;
+}
+
+/** Whether the name of a member comes back as it is when keys are nested at their slashes. */
+export function isKeyPart(name: string): boolean {
+  return name !== "" && !name.includes("/");
 }
 
 /** JSON allows these characters, but YAML or TOML does not, or they would control a terminal. */

@@ -1,24 +1,26 @@
 /** YAML files. Anchors and merge keys are resolved, and no value is converted. */
 
 import {
+  Composer,
+  type CST,
   isAlias,
   isMap,
   isScalar,
+  Lexer,
   LineCounter,
-  parseAllDocuments,
   type ParsedNode,
+  Parser,
   Schema,
   type YAMLMap,
 } from "yaml";
-import { limits, literalOf } from "../../base/mod.ts";
-import type { WarnOfLine } from "./entry.ts";
+import { limits, literalOf, type Mapping, type Tree, TREE_DEPTH_MAX } from "../../base/mod.ts";
+import type { LoseInLine } from "./entry.ts";
 import { addMember, FormatError, hasMembers, newMapping, quoted } from "./tree.ts";
-import type { FileOptions, Mapping, Tree, TreeFormat } from "./tree.ts";
+import type { FileOptions, TreeFormat } from "./tree.ts";
 
 export const yaml: TreeFormat = {
   syntax: "yaml",
   read: (text, options) => read(text, options) ?? newMapping(),
-  readValue: (text) => read(text, { warn() {} }) ?? NOTHING,
   write: (root) => hasMembers(root) ? block(root, "") : "{}\n",
   inline,
 };
@@ -48,13 +50,24 @@ function isLiteral(text: string): boolean {
   return literalOf(text, "yaml") !== undefined || LITERALS.some((pattern) => pattern.test(text));
 }
 
+/** Such as `no`, which is false in YAML 1.1, `010`, which is 8 there, and the hash `12e4567`. */
+const DOUBTFUL = /^(yes|no|on|off|[+-]?0(?!0*[0-7]$)[\d_]+|\d+e\d+|[+-]?\.(inf|nan))$/i;
+const DOUBTFUL_VALUE = "has a value such as no, 010, 1e3 or .inf, on which programs disagree; " +
+  "write true, false or a plain number, or put it in quotes";
+
+/** The members of a mapping are checked where that is read. */
+function hasDoubtful(tree: Tree): boolean {
+  if (tree.kind === "list") return tree.items.some(hasDoubtful);
+  return tree.kind === "literal" && DOUBTFUL.test(tree.text);
+}
+
 /** Undefined if the text has no content. */
-function read(text: string, { document, warn }: FileOptions): Tree | undefined {
+function read(text: string, { document, lose }: FileOptions): Tree | undefined {
   const lineCounter = new LineCounter();
   const lineAt = (offset: number) => lineCounter.linePos(offset).line;
   // The parser's own check for repeated names takes quadratic time.
-  const options = { lineCounter, schema: "failsafe", uniqueKeys: false, prettyErrors: false };
-  const all = [...parseAllDocuments(text, options)];
+  const composer = new Composer({ schema: "failsafe", uniqueKeys: false });
+  const all = [...composer.compose(tokensOf(text, lineCounter))];
   if (document !== undefined && document > all.length) {
     throw new FormatError(undefined, `there is no document ${document}; it has ${all.length}`);
   }
@@ -71,20 +84,32 @@ function read(text: string, { document, warn }: FileOptions): Tree | undefined {
     const message = `a second document begins here; choose one with --document 1 to ${all.length}`;
     throw new FormatError(lineAt(second.range[0]), message);
   }
-  return first && new Reader(lineAt, warn).treeOf(first);
+  return first && new Reader(lineAt, lose).treeOf(first);
+}
+
+/** Stops at too deep a nesting, for which the parser would need a kilobyte per bracket. */
+function* tokensOf(text: string, lineCounter: LineCounter): Generator<CST.Token> {
+  const parser = new Parser(lineCounter.addNewLine);
+  lineCounter.addNewLine(0);
+  for (const lexeme of new Lexer().lex(text)) {
+    yield* parser.next(lexeme);
+    if (parser.stack.length <= TREE_DEPTH_MAX) continue;
+    throw new FormatError(lineCounter.linePos(parser.offset).line, "it is nested too deeply");
+  }
+  yield* parser.end();
 }
 
 class Reader {
   readonly #lineAt: (offset: number) => number;
-  readonly #warn: WarnOfLine;
+  readonly #lose: LoseInLine;
   /** An anchor is undefined while its own node is being read. */
   readonly #anchors = new Map<string, { tree: Tree; bytes: number } | undefined>();
   /** The size so far with all aliases expanded, which can grow exponentially. */
   #bytes = 0;
 
-  constructor(lineAt: (offset: number) => number, warn: WarnOfLine) {
+  constructor(lineAt: (offset: number) => number, lose: LoseInLine) {
     this.#lineAt = lineAt;
-    this.#warn = warn;
+    this.#lose = lose;
   }
 
   treeOf(node: ParsedNode | null): Tree {
@@ -121,7 +146,7 @@ class Reader {
       this.#fail(node, "an anchor (&) has no value; put the value in quotes if it is text");
     }
     const isString = tag === undefined ? node.type !== "PLAIN" : tag.endsWith(":str");
-    return { kind: !isString && isLiteral(text) ? "literal" : "string", text };
+    return { kind: !isString && isLiteral(text) ? "literal" : "string", text, isBare: !isString };
   }
 
   #mappingOf({ items }: YAMLMap.Parsed): Mapping {
@@ -134,12 +159,10 @@ class Reader {
       }
       if (name.text !== "<<" || !isScalar(key) || key.type !== "PLAIN") {
         const line = this.#lineAt(key.range[0]);
+        if (hasDoubtful(tree)) this.#lose(line, `${name.text} ${DOUBTFUL_VALUE}`);
         // Few parsers take y and n for booleans, and they are common names.
         if (name.kind === "literal" && literalOf(name.text, "yaml") && !/^[yn]$/i.test(name.text)) {
-          this.#warn(
-            line,
-            `the name ${name.text} becomes a string, which it is not for every parser of YAML; put it in quotes`,
-          );
+          this.#lose(line, `the name ${name.text} would become a string; put it in quotes`);
         }
         addMember(mapping, name.text, { value: tree, line });
         continue;

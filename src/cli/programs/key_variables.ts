@@ -10,7 +10,7 @@ import {
   utf8,
 } from "../../base/mod.ts";
 import { dotnetId, dotnetVariables } from "../formats/dotnet.ts";
-import { variableValue } from "../formats/kept_type.ts";
+import { variableValue } from "../formats/variable_value.ts";
 import { variableName } from "../formats/variable_name.ts";
 
 /**

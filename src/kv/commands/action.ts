@@ -1,6 +1,6 @@
 /** Plans an action (a transaction of etcd's API) on a draft, before the state is changed. */
 
-import { EMPTY, err, ok, type Result } from "../../base/mod.ts";
+import { EMPTY, err, fittingType, ok, type Result } from "../../base/mod.ts";
 import { RESULT_ITEM_OVERHEAD_BYTES } from "./action_codec.ts";
 import {
   type DraftItem,
@@ -120,7 +120,7 @@ function put(step: Put, draft: TransactionDraft): Planned {
     kind: "put",
     key,
     value: value ?? draft.load(present as DraftItem).value,
-    contentType: value === null ? (present as DraftItem).contentType : "",
+    contentType: value === null ? (present as DraftItem).contentType : typeFor(key, value, draft),
   } as const;
   const lifetime = lease === null
     ? preservedLifetime(present as DraftItem)
@@ -129,6 +129,12 @@ function put(step: Put, draft: TransactionDraft): Planned {
   const isReturned = previous !== null && step.returnsPrevious;
   const items = isReturned ? returned([{ key, item: previous }], draft) : [];
   return ok({ kind: "items", items, count: items.length, more: false });
+}
+
+/** etcd's API has no types, so a key keeps its own if the value fits. */
+function typeFor(key: Uint8Array, value: Uint8Array, draft: TransactionDraft): string {
+  const former = draft.before.keepsTypes && draft.peek(key)?.contentType;
+  return former ? fittingType(former, { value, contentType: "" }) : "";
 }
 
 function lacksLease({ lease }: Put, { before }: TransactionDraft): boolean {

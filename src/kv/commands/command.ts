@@ -21,11 +21,13 @@
  *             17 put until     time u64 (ms since 1970, not 0), key, content type, value
  *             18 expire        count u32
  *             19 put in lease  lease i64 (not 0), key, content type, value (level 3)
+ *             20, 21           a put of kind 1, 16, 17 or 19 that keeps its key's type: always, or if
+ *                              the value fits (level 5)
  *             32 set record    of u8, name, body
  *             33 delete record of u8, name
  *           of a transaction, steps and else-steps: each count u16, then steps
  * step      kind u8 and
- *             1, 2, 16, 17, 19 as in a write
+ *             1, 2, 16, 17, 19 to 21 as in a write
  *             3 get            key
  *             4 delete range   start, has end u8 (0 or 1), end
  *             5 sum            key, operand i64
@@ -105,6 +107,7 @@ import type {
   Mutation,
   OriginalOutcome,
   Outcome,
+  Put,
   Step,
   StepFailure,
   StepResult,
@@ -128,7 +131,9 @@ const PUT_FOR = 16;
 const PUT_UNTIL = 17;
 const EXPIRE = 18;
 const PUT_IN_LEASE = 19;
-const KEY_MUTATIONS: readonly number[] = [PUT, DELETE, PUT_FOR, PUT_UNTIL, PUT_IN_LEASE];
+const KEEP_TYPE = { always: 20, ifFits: 21 };
+const PUTS = [PUT, PUT_FOR, PUT_UNTIL, PUT_IN_LEASE];
+const KEY_MUTATIONS: readonly number[] = [...PUTS, DELETE, ...Object.values(KEEP_TYPE)];
 const MUTATIONS = [...KEY_MUTATIONS, EXPIRE, 32, 33];
 /**
  * A command with an author may exceed `limits.commandBytesMax` by this much, so that adding the
@@ -146,6 +151,12 @@ const STEP_FAILURES: readonly StepFailure[] = [
   "tooManyBytes",
   "resultsTooLong",
   "otherType",
+  "boolean",
+  "number",
+  "string",
+  "list",
+  "object",
+  "null",
 ];
 const REFUSALS: readonly CommandRefusalReason[] = [
   "tooManyItems",
@@ -178,8 +189,10 @@ const STEPS = [...KEY_MUTATIONS, 3, 4, 5, 6, 7, 8, COMBINE, PUT_STAMPED];
 const ABSENT = 0;
 const PRESENT = 1;
 const EXPIRING = 2;
-/** An upper bound for the encoded results of a transaction that has no `get` step. */
-const PLAIN_RESULTS_BYTES_MAX = 4 * 1024;
+/** Upper bounds for the encoded outcome of a short transaction, and for a result without its item. */
+const OUTCOME_BYTES_MAX = 4 * 1024;
+const RESULT_BYTES_MAX = 32;
+const OPERATIONS_MAX = limits.transactionOperationsCeiling;
 /** `encodeLongCommand` copies values of at least this length in parts, with pauses between. */
 const LONG_VALUE_BYTES = 16 * 1024;
 
@@ -265,8 +278,9 @@ function writeCommand(writer: ByteWriter, command: Command): void {
 export function outcomeBytesMax(command: Command): number {
   if ("mutations" in command) return 0;
   if ("action" in command) return resultBytesMax(command.action);
-  const gets = [...command.steps, ...command.elseSteps].some(({ kind }) => kind === "get");
-  return PLAIN_RESULTS_BYTES_MAX + (gets ? limits.transactionResultBytesMax : 0);
+  const steps = [...command.steps, ...command.elseSteps];
+  const itemBytes = steps.some(({ kind }) => kind === "get") ? limits.transactionResultBytesMax : 0;
+  return Math.max(OUTCOME_BYTES_MAX, RESULT_BYTES_MAX * (steps.length + 1)) + itemBytes;
 }
 
 /** Decodes a command. Its keys and values are views of `bytes`, not copies. */
@@ -394,7 +408,7 @@ function readOutcomeOf(reader: ByteReader, kind: number): OriginalOutcome {
       const revision = reader.u64();
       const check = reader.u16();
       const failedCheck = check === NO_CHECK ? null : check;
-      const results = readList(reader, readResult);
+      const results = readList(reader, readResult, OPERATIONS_MAX);
       return { kind: "transactionApplied", revision, failedCheck, results };
     }
     case 4: {
@@ -448,8 +462,9 @@ function readInnerKind(reader: ByteReader, kinds: readonly number[]): number {
 /** Reads the rest of a command whose kind and time have been read already. */
 function readPlain(reader: ByteReader, kind: number, timeMs: number): TimestampedCommand {
   if (kind === ACTION) return { timeMs, action: readAction(reader) };
-  const checks = readList(reader, readCheck);
-  const left = limits.operationsPerLargeCommandMax - checks.length;
+  const most = kind === TRANSACTION ? OPERATIONS_MAX : limits.operationsPerLargeCommandMax;
+  const checks = readList(reader, readCheck, most);
+  const left = most - checks.length;
   if (kind === WRITE_COMMAND_TAG) {
     return { timeMs, checks, mutations: readList(reader, readMutation, left) };
   }
@@ -531,8 +546,7 @@ function readStep(reader: ByteReader): Step {
 }
 
 function readStamped(reader: ByteReader): Step {
-  const put = readKeyMutation(reader, reader.tag(KEY_MUTATIONS, "mutation kind"));
-  if (put.kind !== "put") throw new DecodeError("a versionstamp for a delete");
+  const put = readPut(reader, reader.tag(PUTS, "put kind"));
   if (put.key.length + VERSIONSTAMP_KEY_BYTES > limits.keyBytesMax) {
     throw new DecodeError("key too long");
   }
@@ -587,6 +601,7 @@ function readItem(reader: ByteReader): Item | null {
 
 function writeKeyMutation(writer: ByteWriter, mutation: KeyMutation): void {
   if (mutation.kind === "delete") return void writer.u8(DELETE).bytes(mutation.key);
+  if (mutation.keepsType) writer.u8(KEEP_TYPE[mutation.keepsType]);
   writeLifetime(writer, mutation.lifetime);
   writer.bytes(mutation.key).text(mutation.contentType).bytes(mutation.value);
 }
@@ -604,6 +619,13 @@ function writeLifetime(writer: ByteWriter, lifetime: Lifetime | undefined): void
 /** Reads a put or delete whose `kind` has been read already. */
 function readKeyMutation(reader: ByteReader, kind: number): KeyMutation {
   if (kind === DELETE) return { kind: "delete", key: readKey(reader) };
+  if (kind !== KEEP_TYPE.always && kind !== KEEP_TYPE.ifFits) return readPut(reader, kind);
+  const put = readPut(reader, reader.tag(PUTS, "put kind"));
+  put.keepsType = kind === KEEP_TYPE.always ? "always" : "ifFits";
+  return put;
+}
+
+function readPut(reader: ByteReader, kind: number): Put & { keepsType?: Put["keepsType"] } {
   const lifetime = kind === PUT ? {} : { lifetime: readLifetime(reader, kind) };
   const key = readKey(reader);
   const contentType = readContentType(reader);

@@ -6,7 +6,14 @@
  * know.
  */
 
-import { compareBytes, latin1Bytes, latin1Text, limits } from "../../base/mod.ts";
+import {
+  compareBytes,
+  latin1Bytes,
+  latin1Text,
+  limits,
+  type Result,
+  type ValueKind,
+} from "../../base/mod.ts";
 import { versionAfterRewrite, withValue } from "../items/items.ts";
 import { expiryTimeMs } from "../items/expiries.ts";
 import { leaseIdOfLifetime, type Leases } from "../items/leases.ts";
@@ -16,9 +23,11 @@ import type {
   KeyMutation,
   KeyRange,
   Lifetime,
+  Put,
   Revision,
   StoredItem,
 } from "../types.ts";
+import { withKeptType } from "./put_types.ts";
 import type { NeededValues } from "./needed_values.ts";
 
 /** An item from before the transaction, or one that the transaction has written. */
@@ -40,6 +49,8 @@ type StateBefore = {
   count(range: KeyRange): number;
   /** Whether the format level allows deleting a range of any size. */
   readonly clearsRanges: boolean;
+  /** Whether the format level lets keys keep their types. */
+  readonly keepsTypes: boolean;
 };
 
 type ExceededLimit = Extract<
@@ -127,6 +138,11 @@ export class TransactionDraft {
 
   get(key: Uint8Array): DraftItem | null {
     this.#items++;
+    return this.peek(key);
+  }
+
+  /** Like `get`, for an item that the same step counts anyway. */
+  peek(key: Uint8Array): DraftItem | null {
     this.#flushDeleted();
     const changed = this.#changed.size === 0 ? undefined : this.#changed.get(latin1Text(key));
     if (changed !== undefined) return changed;
@@ -162,8 +178,13 @@ export class TransactionDraft {
     return items;
   }
 
+  /** The put with the type that its key keeps, or the kind of value that the key needs. */
+  typed(put: Put): Result<Put, ValueKind> {
+    return withKeptType(put, this.peek(put.key), (item) => this.load(item).value);
+  }
+
   /** Plans a put, and returns the item that it replaces. */
-  put(put: Extract<KeyMutation, { kind: "put" }>): DraftItem | null {
+  put(put: Put): DraftItem | null {
     const { key, value, contentType, lifetime } = put;
     const { revision } = this;
     const previous = this.get(key);

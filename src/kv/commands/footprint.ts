@@ -9,12 +9,14 @@ import {
   DENO_KV_STEPS_FORMAT_LEVEL,
   ETCD_API_FORMAT_LEVEL,
   LARGER_COMMANDS_FORMAT_LEVEL,
+  LARGEST_COMMANDS_FORMAT_LEVEL,
   LEVELS,
   limits,
   LOGIN_FORMAT_LEVEL,
   REGISTRY_FORMAT_LEVEL,
   SETTINGS_FORMAT_LEVEL,
   SHARING_FORMAT_LEVEL,
+  syntaxOf,
 } from "../../base/mod.ts";
 import { leaseIdOfLifetime } from "../items/leases.ts";
 import type {
@@ -31,6 +33,7 @@ import type {
   RecordKind,
   RecordName,
   Step,
+  StoredItem,
 } from "../types.ts";
 
 /** A step that stores a value under its key. */
@@ -43,6 +46,8 @@ export type WritingStep = Exclude<
 export type FootprintVisitor = {
   /** The stored values of these keys are read. */
   readonly read?: (keys: KeyOrRange) => void;
+  /** The stored value is read if its type is JSON, YAML or TOML. */
+  readonly readIfTyped?: (key: Uint8Array) => void;
   /** A transaction returns the item of this key. */
   readonly get?: (key: Uint8Array) => void;
   /** An action looks at items, with or without their values. */
@@ -83,9 +88,9 @@ export function visitFootprint(command: Command, visitor: FootprintVisitor): voi
   const { checks, steps, elseSteps } = command;
   for (const step of steps) visitStep(step, visitor);
   for (const step of elseSteps) visitStep(step, visitor);
-  if (checks.length + steps.length + elseSteps.length > limits.operationsPerCommandMax) {
-    visitor.level?.(LARGER_COMMANDS_FORMAT_LEVEL);
-  }
+  const count = checks.length + steps.length + elseSteps.length;
+  if (count > limits.operationsPerCommandMax) visitor.level?.(LARGER_COMMANDS_FORMAT_LEVEL);
+  if (count > limits.operationsPerLargeCommandMax) visitor.level?.(LARGEST_COMMANDS_FORMAT_LEVEL);
 }
 
 function visitCheck(check: Check, visitor: FootprintVisitor): void {
@@ -107,6 +112,7 @@ function visitStep(step: Mutation | Step, visitor: FootprintVisitor): void {
     case "put":
     case "putStamped": {
       if (step.kind === "putStamped") visitor.level?.(DENO_KV_STEPS_FORMAT_LEVEL);
+      if (step.keepsType === "always") visitor.readIfTyped?.(step.key);
       const lease = leaseIdOfLifetime(step.lifetime);
       if (lease !== undefined) {
         visitor.level?.(ETCD_API_FORMAT_LEVEL);
@@ -176,15 +182,20 @@ function visitAction(action: Action, visitor: FootprintVisitor): void {
   }
 }
 
-/** A write without checks looks at no stored data. Most commands are such, and can skip a visit. */
+/** A write without checks reads no range, and at most the values that it replaces. */
 export function isBlindWrite(command: Command): boolean {
   return "mutations" in command && command.checks.length === 0;
 }
 
-export function keysReadBy(command: Command): KeyOrRange[] {
-  if (isBlindWrite(command)) return [];
+export function keysReadBy(
+  command: Command,
+  state: { find(key: Uint8Array): StoredItem | undefined },
+): KeyOrRange[] {
   const all: KeyOrRange[] = [];
-  visitFootprint(command, { read: (keys) => all.push(keys) });
+  visitFootprint(command, {
+    read: (keys) => all.push(keys),
+    readIfTyped: (key) => syntaxOf(state.find(key)?.contentType ?? "") && all.push(key),
+  });
   return all;
 }
 
@@ -214,7 +225,8 @@ export function recordsChangedBy(command: Command): Extract<Mutation, RecordName
 
 /**
  * The lowest format level that knows all parts of the command. The content of a record or the
- * length of an action may need a higher one, which the maker of such a command checks.
+ * length of an action may need a higher one, which the maker of such a command checks. So may a put
+ * that keeps its key's type, which has another form for lower levels (`put_types.ts`).
  */
 export function requiredLevel(command: Command): number {
   let required = LEVELS.min;

@@ -50,8 +50,10 @@ function planStep(step: Step, draft: TransactionDraft): Planned {
   switch (step.kind) {
     case "get":
       return ok({ kind: "got", item: read(step.key, draft) });
-    case "put":
-      return ok({ kind: "changed", existed: draft.put(step) !== null });
+    case "put": {
+      const put = step.keepsType ? draft.typed(step) : ok(step);
+      return put.ok ? ok({ kind: "changed", existed: draft.put(put.value) !== null }) : put;
+    }
     case "delete":
       return ok({ kind: "changed", existed: draft.delete(step.key) !== null });
     case "deleteRange":
@@ -96,7 +98,10 @@ function append(
   }
   const whole = item === null ? value : concat([draft.load(item).value, value]);
   const contentType = item?.contentType ?? "";
-  draft.put({ kind: "put", key, value: whole, contentType, ...preservedLifetime(item) });
+  const put = { kind: "put", key, value: whole, contentType, ...preservedLifetime(item) } as const;
+  const typed = draft.before.keepsTypes ? draft.typed({ ...put, keepsType: "always" }) : ok();
+  if (!typed.ok) return typed;
+  draft.put(put);
   return ok({ kind: "appended", bytes: whole.length });
 }
 

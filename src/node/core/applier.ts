@@ -286,7 +286,7 @@ export class Applier {
       if (index <= Math.max(this.applied + 1, this.#prefetched)) continue;
       this.#prefetched = index;
       const command = kind === "command" ? decodeCommand(payload) : undefined;
-      for (const key of command?.ok ? keysReadBy(command.value) : []) {
+      for (const key of command?.ok ? keysReadBy(command.value, this.#kv) : []) {
         const stored = "end" in key ? undefined : this.#kv.find(key);
         keys++;
         bytes += stored?.length ?? 0;

@@ -20,6 +20,7 @@ import { whenNotInUse } from "./files_in_use.ts";
 import { MovedFileDetector } from "./open_path.ts";
 import { createFileOwnershipHelpers } from "./owner.ts";
 import { admitReaders } from "./readers.ts";
+import { copyAccess, followLinks } from "./replacement.ts";
 import { SpaceReclaimer } from "./space_reclaimer.ts";
 import { isStandardInput, StandardInput } from "./standard_input.ts";
 import { nodeFs } from "../built_ins.ts";
@@ -56,6 +57,8 @@ export function nativeDisk(): Disk {
     exists: (path) => unlessMissing(path, "stat", () => Deno.lstatSync(path)) !== undefined,
     permissions: (path) => guard(path, "stat", () => permissions(path)),
     admitReaders: (path, readers) => guard(path, "stat", () => admitReaders(path, readers)),
+    followLinks: (path) => guard(path, "stat", () => followLinks(path)),
+    copyAccess: (from, to) => guard(from, "stat", () => copyAccess(from, to)),
     resolve: (path) =>
       guard(path, "stat", () => {
         const { isFile, isDirectory } = Deno.statSync(path);

@@ -48,7 +48,11 @@ import { checkRevertAllowed, executeRevert, planRevert, type RevertAnswer } from
 import type { HistoryRoom } from "../../wire/mod.ts";
 import { quotaRooms } from "../kv/quota_room.ts";
 
-type Options = MomentsOptions & { readonly access: Access; readonly leases: LeaseService };
+type Options = MomentsOptions & {
+  readonly access: Access;
+  readonly leases: LeaseService;
+  readonly valueBytesMax: number;
+};
 
 /** An item whose value is empty unless values were asked for. */
 export type Version = Item & { readonly bytes: number };
@@ -275,6 +279,7 @@ export class HistoryService {
       oldestRevision,
       revision: replica.state.applied,
       hasJobs,
+      valueBytesMax: this.#options.valueBytesMax,
       ...prefix && { quotas: quotaRooms(this.#options, caller, prefix) },
     };
     if (allowance.isSizeDefault && !isDiskShort) return ok(known);

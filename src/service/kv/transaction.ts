@@ -5,7 +5,12 @@
  * would reveal which branch was taken, and so what is stored.
  */
 
-import { ETCD_API_FORMAT_LEVEL, limits, VERSIONSTAMP_KEY_BYTES } from "../../base/mod.ts";
+import {
+  ETCD_API_FORMAT_LEVEL,
+  limits,
+  type ValueKind,
+  VERSIONSTAMP_KEY_BYTES,
+} from "../../base/mod.ts";
 import {
   type Check,
   type LeaseId,
@@ -20,6 +25,7 @@ import type { Access, Caller } from "../access.ts";
 import { refusal, type ServiceError } from "../errors.ts";
 import type { LeaseService } from "./leases.ts";
 import { prefixRange } from "../key_ranges.ts";
+import { typeMismatch } from "../put_types.ts";
 import type { WriteAnswer } from "../types.ts";
 import {
   checkCommandSize,
@@ -48,8 +54,6 @@ export type TransactRequest = {
   readonly steps: readonly StepRequest[];
   /** The steps to execute if a check fails. */
   readonly elseSteps: readonly StepRequest[];
-  /** Allows up to `limits.operationsPerLargeCommandMax` checks and steps. */
-  readonly mayBeLarge?: boolean;
 };
 
 export type TransactAnswer = WriteAnswer & {
@@ -103,8 +107,7 @@ export function checkTransaction(
   context: CheckContext,
 ): ServiceError | null {
   const { checks, steps, elseSteps } = request;
-  const countMax = request.mayBeLarge ? limits.operationsPerLargeCommandMax : undefined;
-  return checkOperationCount(checks.length + steps.length + elseSteps.length, countMax) ??
+  return checkOperationCount(checks.length + steps.length + elseSteps.length) ??
     firstRefused("checks", checks, (check) => checkCondition(check, context)) ??
     firstRefused("then", steps, (step) => checkStep(step, context)) ??
     firstRefused("else", elseSteps, (step) => checkStep(step, context)) ??
@@ -122,12 +125,21 @@ export function stepFailedError(
   { steps, elseSteps }: TransactRequest,
   valueBytesMax: number,
 ): ServiceError {
-  const name = (isElse ? elseSteps : steps)[step]?.kind ?? "step";
+  const failed = (isElse ? elseSteps : steps)[step] as StepRequest & { readonly key: Uint8Array };
+  const error = isValueKind(reason)
+    ? typeMismatch(failed.key, reason)
+    : refusal("stepFailed", REASONS[reason](valueBytesMax));
   const place = `${isElse ? "else" : "then"}[${step}]`;
-  return refusal("stepFailed", `${place} (${name}): ${REASONS[reason](valueBytesMax)}`);
+  return { ...error, detail: `${place} (${failed.kind}): ${error.detail}` };
 }
 
-const REASONS: Readonly<Record<StepFailure, (valueBytesMax: number) => string>> = {
+function isValueKind(reason: StepFailure): reason is ValueKind {
+  return !(reason in REASONS);
+}
+
+const REASONS: Readonly<
+  Record<Exclude<StepFailure, ValueKind>, (valueBytesMax: number) => string>
+> = {
   notANumber: () => "The value that is there is no signed 64-bit number in decimal.",
   otherType: () =>
     "The stored value and the operand are not numbers of the same type and of at most 1 KiB.",

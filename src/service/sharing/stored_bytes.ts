@@ -44,7 +44,7 @@ export function storedBytesOf(command: Command, state: KvState): number {
   const count = (keys: KeyOrRange, page?: Page): void => {
     if (bytes < limits.transactionResultBytesMax) bytes += storedBytesIn(keys, state, page);
   };
-  for (const keys of keysReadBy(command)) {
+  for (const keys of keysReadBy(command, state)) {
     if (!("end" in keys)) bytes += storedBytesIn(keys, state);
   }
   visitFootprint(command, {

@@ -7,7 +7,7 @@
 
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { bytesText, isJsonType, jsonFault, limits, meansString, utf8 } from "../../base/mod.ts";
+import { bytesText, isJsonType, jsonFault, kindOf, limits, utf8 } from "../../base/mod.ts";
 import type { KevaClient, KevaError, Listed } from "../../client/mod.ts";
 import { mayDropDraft, useUnsavedDraft } from "../common/draft.ts";
 import { keyText, parseKeyInput } from "../common/key_text.ts";
@@ -56,9 +56,6 @@ export function Editor({ client, target, current, initial, onEnd, onConflict }: 
   const isValueChanged = contentOfDraft(draft) !== contentOfDraft(opened.draft);
   const isChanged = isValueChanged || name !== opened.name || contentType !== opened.contentType;
   const text = draft.form === "file" ? undefined : draft.text;
-  const becomesString = !isNew && opened.draft.form === "text" && text !== undefined &&
-    !isJsonType(contentType) &&
-    !meansString(opened.draft.text, opened.contentType) && meansString(text, contentType);
   useUnsavedDraft(isChanged ? { name: isNew ? name : keyText(target), text } : null);
   // A save may end after the visitor has left, and must not close what is shown by then.
   const end = useRef<Props["onEnd"] | null>(null);
@@ -87,7 +84,13 @@ export function Editor({ client, target, current, initial, onEnd, onConflict }: 
     setIsSaving(true);
     try {
       const guard = { ifRevision: over?.revision ?? 0, ...lifetimeOf(over) };
-      await client.put(key, value, { ...guard, contentType, timeoutMs: TIMEOUT_MS });
+      // The node checks a value whose write names no type.
+      const isKept = over?.contentType === contentType && kindOf(initial) !== undefined;
+      await client.put(key, value, {
+        ...guard,
+        ...!isKept && { contentType },
+        timeoutMs: TIMEOUT_MS,
+      });
       end.current?.(key);
     } catch (thrown) {
       const error = asKevaError(thrown);
@@ -159,11 +162,6 @@ export function Editor({ client, target, current, initial, onEnd, onConflict }: 
           {isRefused ? "Not saved: this" : "This"} key has {current === null
             ? "been deleted meanwhile."
             : `changed meanwhile.${mayBeSaved ? OWN_ATTEMPT : ""} Its value now is below.`}
-        </Notice>
-      )}
-      {becomesString && (
-        <Notice tone="warning">
-          The value had another type. Programs will get this one as a string.
         </Notice>
       )}
       {wasTemporary && !isTemporary(current) && (

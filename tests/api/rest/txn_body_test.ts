@@ -10,12 +10,12 @@ function refused(json: unknown): string | null {
 }
 
 Deno.test("parseTransactRequest() counts checks and steps before it parses them", () => {
-  const most = Array(limits.operationsPerCommandMax).fill({ op: "get", key: "a" });
+  const most = Array(limits.transactionOperationsCeiling).fill({ op: "get", key: "a" });
   assert.equal(refused({ then: most }), null);
-  const tooMany = "A transaction has at most 128 checks and steps; this one has 129.";
+  const tooMany = "A transaction has at most 10000 checks and steps; this one has 10001.";
   assert.equal(refused({ then: [...most, 1] }), tooMany);
   assert.equal(refused({ then: most, else: [{}] }), tooMany);
-  assert.equal(refused({ checks: Array(129).fill("x") }), tooMany);
+  assert.equal(refused({ checks: Array(10_001).fill("x") }), tooMany);
 });
 
 Deno.test("parseTransactRequest() accepts base64 with line breaks and without padding", () => {
@@ -28,6 +28,7 @@ Deno.test("parseTransactRequest() accepts base64 with line breaks and without pa
       key: utf8("a"),
       value: utf8("hi"),
       contentType: "",
+      keepsType: "always",
     });
   }
   for (const text of ["a", "aG-_", "aG=k", "{}"]) {

@@ -158,6 +158,7 @@ const ROWS: Record<PoolName, Row> = {
 const UNSHARED: Record<string, string> = {
   "for each request, item or lease": `
     keyBytesMax valueBytesMax valueBytesCeiling contentTypeBytesMax operationsPerCommandMax
+    transactionBodyBytesMax importSettingsMax importFileBytesMax
     operationsPerLargeCommandMax jsonValuesMax commandBytesMax transactionItemsMax
     transactionBytesMax transactionResultBytesMax requestNameBytesMax idempotencyKeyBytesMax
     commonNameBytesMax adminWaitMsMax ttlMsMax leaseItemsMax leasesPerCommandMax leaseTtlMsMax

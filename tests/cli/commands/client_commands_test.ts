@@ -23,9 +23,7 @@ async function against(
   args: string[],
   options: Omit<WorldOptions, "args" | "cluster"> = {},
 ) {
-  // A put first reads the type of its key.
-  const reads = args[0] === "put" ? [new Response(null, { status: 204 })] : [];
-  const cluster = fakeCluster(...reads, step);
+  const cluster = fakeCluster(step);
   const given = world({ ...options, args, cluster });
   const exit = await run(given.context);
   return {
@@ -33,7 +31,7 @@ async function against(
     stdout: given.stdout(),
     bytes: given.stdoutBytes(),
     stderr: given.stderr(),
-    call: cluster.calls[reads.length],
+    call: cluster.calls[0],
   };
 }
 
@@ -153,11 +151,17 @@ Deno.test("put reports an unknown effect, with the idempotency key for a retry",
   );
 });
 
-Deno.test("put does not wait a second time if the read of the type gets no answer", async () => {
-  const cluster = fakeCluster("hang");
-  const { exit, stderr } = await keva(["put", "k", "v", "--timeout", "0.2"], { cluster });
-  assert.deepEqual([exit, cluster.calls.filter(({ method }) => method === "PUT")], [1, []]);
-  assert.match(stderr, /did not answer within 200 ms/);
+Deno.test("put is one request, which names a type only if the user does", async () => {
+  for (
+    const [flags, keeps] of [[[], "true"], [["--content-type", "text/plain"], "false"]] as const
+  ) {
+    const cluster = fakeCluster(done({ revision: 1 }));
+    await keva(["put", "a/b/c/d", "5", ...flags], { cluster });
+    const sent = cluster.calls.map((
+      { method, headers },
+    ) => [method, headers.get("keva-keep-type")]);
+    assert.deepEqual(sent, [["PUT", keeps]]);
+  }
 });
 
 Deno.test("delete succeeds even if the key does not exist", async () => {

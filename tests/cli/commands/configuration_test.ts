@@ -1,43 +1,9 @@
 /** `keva import --prefix`, `keva export --format` and `keva edit`, with a test cluster. */
 
 import assert from "node:assert/strict";
-import { err, limits, ok, type RunEditor, utf8 } from "../../../src/base/mod.ts";
-import type { KevaClient } from "../../../src/client/mod.ts";
+import { err, limits, type RunEditor, utf8 } from "../../../src/base/mod.ts";
 import { nativeDisk } from "../../../src/platform/mod.ts";
-import { on, withCluster } from "../machines.ts";
-
-type Setting = {
-  readonly client: KevaClient;
-  readonly folder: string;
-  /** Runs a command with the real disk. `@` in an argument stands for `folder`. */
-  keva(line: string, options?: { stdin?: string; runEditor?: RunEditor }): ReturnType<typeof on>;
-  stored(): Promise<Record<string, string>>;
-};
-
-function test(name: string, body: (setting: Setting) => Promise<void>): void {
-  Deno.test(name, () =>
-    withCluster(async (cluster) => {
-      const [client, folder] = [cluster.node("n1").client(), await Deno.makeTempDir()];
-      const text = (bytes?: Uint8Array) => new TextDecoder().decode(bytes);
-      await body({
-        client,
-        folder,
-        keva: (line, { stdin = "", ...overrides } = {}) =>
-          on(cluster, line.split(" ").map((word) => word.replace("@", folder)), {
-            disk: nativeDisk(),
-            stdin,
-            overrides: { stateDirectory: folder, ...overrides },
-          }),
-        stored: async () =>
-          Object.fromEntries(
-            await Array.fromAsync(
-              client.list({ values: true }),
-              ({ key, value }) => [text(key), text(value)],
-            ),
-          ),
-      }).finally(() => Deno.remove(folder, { recursive: true }));
-    }));
-}
+import { editor, test } from "./settings_site.ts";
 
 test("import shows its changes, stores them at one revision, and prunes only its own", async (t) => {
   const { id } = await t.client.grantLease(600_000);
@@ -71,8 +37,21 @@ test("import stores nothing from an empty, wrong or unplaced file", async (t) =>
   const cases: [string, string, RegExp][] = [
     ["--prefix app/ --format env --prune", "# none\n", /has no keys; to delete all/],
     ["--prefix app/ --format env", "B=1\nwrong\n", /standard input, line 2/],
-    ["--prefix app/ --format env", `${many}L=${long}`, /line 201: [^]*nothing was stored/],
+    [
+      "--prefix app/ --format env --in-parts --dry-run",
+      `${many}L=${long}`,
+      /line 201: the value has/,
+    ],
+    [
+      "--prefix app/ --format env --in-parts",
+      `${many}L=${long}`,
+      /line 201: [^]*nothing was stored/,
+    ],
     ["--prefix app/", "B=1\n", /say the format/],
+    ["items.jsonl --prune", "", /--prune is for configuration/],
+    ["--prefix app/ --format env", "B=#fff\nC=$B\n", /line 1: B [^]*line 2: C [^]*--lossy/],
+    ["--prefix app/ --format yaml", "b: no\n", /line 1: b has a value such as no[^]*--lossy/],
+    ["--prefix app/ --format yaml", "A: {b: 1}\n", /app.A and the new app.A.b cannot be nested/],
     ["--prune", "", /say where the keys go/],
     ["@/.env", "", /add their prefix, as in --prefix/],
     ["@", "", /add their prefix/],
@@ -86,19 +65,111 @@ test("import stores nothing from an empty, wrong or unplaced file", async (t) =>
   assert.deepEqual(await t.stored(), { "app/A": "1" });
 });
 
-test("import uses several transactions for many values, and says so", async (t) => {
-  const lines = Array.from({ length: 300 }, (_, at) => `V${at}=${at}\n`);
-  const { stdout } = await t.keva("import --prefix a/ --format env", { stdin: lines.join("") });
-  assert.match(stdout, /300 added.* in 3 transactions/);
-  assert.equal(Object.keys(await t.stored()).length, 300);
+function variables(
+  count: number,
+  value: string,
+  name = "A_SETTING_WITH_A_RATHER_LONG_NAME",
+): string {
+  return Array.from({ length: count }, (_, at) => `${name}_${at}=${value}\n`).join("");
+}
+
+test("the largest file replaces another at one revision, and a larger one needs a flag", async (t) => {
+  const load = (stdin: string, flag = "") =>
+    t.keva(`import --prefix a/ --format env${flag}`, { stdin });
+  await load(variables(limits.importSettingsMax, "1", "OLD"));
+  const largest = variables(limits.importSettingsMax, "x".repeat(169));
+  assert.ok(largest.length > 0.99 * limits.importFileBytesMax);
+  assert.match(
+    (await load(largest, " --prune")).stdout,
+    /5000 added, 0 changed, 5000 deleted.*\(revision \d+\)/,
+  );
+  const revisions = await Array.fromAsync(t.client.list("a/"), ({ revision }) => revision);
+  assert.deepEqual([revisions.length, new Set(revisions).size], [5_000, 1]);
+
+  const larger = variables(limits.importSettingsMax + 1, "1");
+  for (const flag of ["", " --dry-run"]) {
+    assert.match((await load(larger, flag)).stderr, /more than 5000 settings.*--in-parts/);
+  }
+  assert.match((await load(larger, " --in-parts")).stdout, /5000 changed.* in 40 transactions/);
+});
+
+test("an import stores nothing if a key that it leaves alone changes meanwhile", async (t) => {
+  await t.client.put("a/HOST", "one");
+  const fetch: typeof globalThis.fetch = async (input, init) => {
+    const { pathname, search } = new URL(String(input));
+    if (pathname.endsWith("/txn")) await t.client.put("a/HOST", "two");
+    return await t.http(pathname + search, init ?? {});
+  };
+  const stdin = "HOST=one\nPASSWORD=one";
+  const { exit, stderr } = await t.keva("import --prefix a/ --format env", { stdin, fetch });
+  assert.deepEqual([exit, await t.stored()], [1, { "a/HOST": "two" }]);
+  assert.match(stderr, /a.HOST was changed during the import/);
+});
+
+test("a dry run shows its changes, and fails for a quota", async (t) => {
+  await t.keva("quota set a/ 1KiB");
+  const stdin = `A=${"x".repeat(2_000)}`;
+  const { exit, stdout, stderr } = await t.keva("import --prefix a/ --format env --dry-run", {
+    stdin,
+  });
+  assert.deepEqual([exit, stdout.split("\n")[0]], [1, "+ a/A"]);
+  assert.match(stderr, /exceeds the quota/);
+});
+
+test("no lock and no item that expires becomes permanent", async (t) => {
+  await t.client.put("a/PORT", "1");
+  const lock = await t.client.lock("a/migration");
+  assert.equal((await t.keva("export a/ --format env")).stdout, "PORT=1\n");
+  await lock.release();
+  await t.client.put("a/SESSION", "open", { ttlMs: 600_000 });
+  for (const format of ["env", "json", "dir"]) {
+    const { exit, stderr } = await t.keva(`export a/ --format ${format} --file @/out`);
+    assert.deepEqual([exit, nativeDisk().list(t.folder)], [1, []]);
+    assert.match(stderr, /a.SESSION expires/);
+  }
+  const { stdout: stdin } = await t.keva("export a/ --format env --lossy");
+  assert.match(
+    (await t.keva("import --prefix a/ --format env", { stdin })).stderr,
+    /become permanent/,
+  );
+  assert.ok((await t.client.get("a/SESSION"))?.expiresMs);
+});
+
+test("the name of a file chooses the format of an export", async (t) => {
+  await t.client.put("a/URL", "db?a=1&b='2'");
+  await t.keva("export a/ --file @/a.yaml");
+  assert.equal(await Deno.readTextFile(`${t.folder}/a.yaml`), `URL: "db?a=1&b='2'"\n`);
+  assert.match((await t.keva("export --file @/all.json")).stderr, /or add --format jsonl/);
+  assert.equal((await t.keva("export a/ --format docker")).stdout, "URL=db?a=1&b='2'\n");
+  await t.client.put("a/KEY", "1\nPATH=2");
+  assert.match((await t.keva("export a/ --format docker --lossy")).stderr, /cannot export KEY/);
+});
+
+test("numbered lists get a key for each item, shrink as a whole, and come back", async (t) => {
+  const load = (stdin: string) =>
+    t.keva("import --prefix t/ --format yaml --numbered-lists", { stdin });
+  await t.client.put("t/other", "kept");
+  const many = Array.from({ length: 12 }, (_, at) => ({ url: `u${at}`, ports: [at] }));
+  await load(JSON.stringify({ servers: many }));
+  const { stdout } = await t.keva("export t/ --format json --numbered-lists");
+  assert.deepEqual(JSON.parse(stdout), { other: "kept", servers: many });
+  await load("servers: [{url: a}]");
+  assert.deepEqual(await t.stored(), { "t/other": "kept", "t/servers/0/url": "a" });
+  assert.match(
+    (await load("a: []\nb: {'0': x}")).stderr,
+    /a is an empty list[^]*b would be exported as a list/,
+  );
 });
 
 test("an export that is imported again changes nothing, but a changed type does", async (t) => {
   await t.keva("import --prefix a/ --format yaml", { stdin: "n: 1\ns: '1'\nl: [007]\n" });
   await t.client.putJson("a/object", { b: 1 });
   await t.client.put("a/n/bytes", utf8("1"));
-  const { stdout: stdin } = await t.keva("export a --format yaml");
-  assert.match((await t.keva("import --prefix a --format yaml", { stdin })).stdout, /5 unchanged/);
+  const { stdout: stdin } = await t.keva("export a --format yaml --lossy");
+  assert.match(
+    (await t.keva("import --prefix a --format yaml --lossy", { stdin })).stdout,
+    /5 unchanged/,
+  );
   const swapped = await t.keva("import --prefix a --format yaml", { stdin: "n: '1'\ns: 1\n" });
   assert.match(swapped.stdout, /2 changed/);
 });
@@ -168,15 +239,6 @@ test("import takes a list with leases, and leaves out those that have ended", as
   assert.equal((await t.client.get("s/a"))?.lease, kept.id);
 });
 
-function editor(change: (text: string) => string | Promise<string>): { runEditor: RunEditor } {
-  return {
-    async runEditor(path) {
-      await Deno.writeTextFile(path, await change(await Deno.readTextFile(path)));
-      return ok();
-    },
-  };
-}
-
 test("edit keeps type, lease and the end of the value, and leaves no draft", async (t) => {
   const { id: lease } = await t.client.grantLease(600_000);
   await t.client.put("a", "1", { lease, contentType: "a/b" });
@@ -212,302 +274,39 @@ test("edit overwrites no newer value, and keeps the draft", async (t) => {
   assert.equal((await Deno.stat(path)).mode! & 0o077, 0);
 });
 
-test("edit refuses to break JSON, and warns if a value becomes a string", async (t) => {
-  await t.keva("import --prefix a --format yaml", { stdin: "list: [1]\nflag: False" });
-  const { exit, stderr } = await t.keva("edit a/list", editor(() => "[1,,]"));
-  assert.deepEqual([exit, (await t.stored())["a/list"]], [1, "[1]"]);
-  assert.match(stderr, /a\/list is not JSON.* line 1, column 4/);
-  assert.equal(await Deno.readTextFile(/draft is in (\S+);/.exec(stderr)?.[1] ?? ""), "[1,,]");
-  assert.match((await t.keva("edit a/flag", editor(() => "Flase"))).stderr, /a\/flag .* string/);
-  await t.keva("put a/flag False");
-  assert.equal((await t.client.get("a/flag"))?.json(), false);
-});
-
-test("put and an import of .env keep types, in the export and in a live object", async (t) => {
-  const stdin = "a: true\nb: False\nc: 1\nd: 1\ne: '1'\nf:\ng: [~, 0x1F, .inf]\nh: 1\n";
-  await t.keva("import --prefix p --format yaml", { stdin });
-  await t.client.putJson("p/i", "text");
-  for (const line of ["p/a false", "p/b", "p/e 2"]) {
-    assert.equal((await t.keva(`put ${line}`, { stdin: "True\n" })).stderr, "");
-  }
-  assert.equal((await t.stored())["p/b"], "True");
-  assert.match((await t.keva("put p/d many")).stderr, /warning: p\/d had the type/);
-  const { stderr } = await t.keva("import --prefix p --format env", { stdin: "c=2\nh=x" });
-  assert.match(stderr, /^keva: warning: standard input, line 2: p\/h had the type/);
-  const expected = {
-    a: false,
-    b: true,
-    c: 2,
-    d: "many",
-    e: "2",
-    f: null,
-    g: [null, 31, ".inf"],
-    h: "x",
-    i: "text",
-  };
-  const { stdout } = await t.keva("export p --format json");
-  await using live = await t.client.live("p/");
-  assert.deepEqual([JSON.parse(stdout), live.value], [expected, expected]);
-  assert.match(
-    (await t.keva("import --prefix p --format json", { stdin: stdout })).stdout,
-    /9 unch/,
-  );
-});
-
-test("put can be repeated with its idempotency key after the type has changed", async (t) => {
-  await t.client.putJson("a", 1);
-  const first = await t.keva("put a --idempotency-key k", { stdin: "2\n" });
-  await t.client.put("a", "text");
-  assert.deepEqual(await t.keva("put a --idempotency-key k", { stdin: "2\n" }), first);
-  assert.equal((await t.keva("put a 3 --idempotency-key k")).exit, 1);
-  assert.deepEqual(await t.stored(), { a: "text" });
-});
-
-for (const [code, status] of [["forbidden", 403], ["dataWrong", 503]] as const) {
-  Deno.test(`put works if the read fails with ${code}, and warns of the type`, () =>
-    withCluster(async (cluster) => {
-      const node = cluster.node("n1");
-      const headers = { "content-type": "application/problem+json" };
-      const fetch: typeof globalThis.fetch = (input, init) =>
-        init?.method === "PUT"
-          ? node.fetch(input, init)
-          : Promise.resolve(Response.json({ code, effect: "none" }, { status, headers }));
-      const { exit, stderr } = await on(cluster, ["put", "a", "false"], { overrides: { fetch } });
-      assert.deepEqual([exit, (await node.client().get("a"))?.text()], [0, "false"]);
-      assert.match(stderr, /a is stored as a string/);
-    }));
-}
-
-test("a document and a separator can be chosen, and an export names what it changes", async (t) => {
+test("a document and a separator can be chosen, and an export fails for what it would change", async (t) => {
   const stdin = "a: 1\n---\ndb: {pool: ~}\n";
   const run = (flags: string) => t.keva(`import --prefix p --format yaml${flags}`, { stdin });
   assert.match((await run("")).stderr, /--document 1 to 2/);
   assert.match((await run(" --document 3")).stderr, /no document 3; it has 2/);
   await run(" --document 2");
-  assert.equal((await t.keva("export p --format env --separator __")).stdout, "DB__POOL='~'\n");
-  await t.client.putJson("p/db", { a: 1 });
-  await t.client.put("p/a.b", "12:30", { contentType: "application/toml" });
-  const { stdout, stderr } = await t.keva("export p --format toml");
-  assert.match(stdout, /= 12:30:00\n/);
-  assert.match(stderr, /p\/db is a JSON document[^]*p\/db\/pool has null[^]*p\/db is both/);
-  assert.match((await t.keva("export p --format env")).stderr, /p\/a.b keeps its name/);
-});
-
-test("digits that fill an empty placeholder stay as they are", async (t) => {
-  await t.keva("import --prefix p --format yaml", { stdin: "pin:\nport:\n" });
-  for (const line of ["put p/pin 007", "put p/port 80"]) await t.keva(line);
-  assert.deepEqual(JSON.parse((await t.keva("export p --format json")).stdout), {
-    pin: "007",
-    port: 80,
-  });
-  await t.keva("import --prefix q --format yaml", { stdin: "pin:" });
-  await t.keva("put q/pin 0189");
-  assert.equal((await t.keva("export q --format yaml")).stdout, 'pin: "0189"\n');
-});
-
-test("the correction of a typing mistake has its type again", async (t) => {
-  await t.keva("import --prefix p --format yaml", { stdin: "a: 1\nb: true\nc: true\nd: [x]" });
-  await t.client.putJson("p/e", { a: 1 });
-  for (
-    const line of ["a 2O", "a 2o", "a 20", "b flase", "c False", "d [a,b]", 'e {"a":', 'e {"a":2}']
-  ) await t.keva(`put p/${line}`);
-  await t.keva("edit p/b", editor(() => "false"));
-  await using live = await t.client.live("p/");
-  assert.deepEqual(live.value, { a: 20, b: false, c: false, d: ["a", "b"], e: { a: 2 } });
-});
-
-test("an import names the old keys that are in the way of new ones", async (t) => {
-  const run = (stdin: string) => t.keva("import --prefix p --format yaml", { stdin });
-  await run("db: {pool: 1}\nlimits: none");
-  assert.match(
-    (await run("DB_POOL: 2\nlimits: {cpu: 1}")).stderr,
-    /db.pool and the new p.DB_POOL become[^]*limits and the new p.limits.cpu cannot/,
+  assert.equal(
+    (await t.keva("export p --format env --separator __ --lossy")).stdout,
+    "DB__POOL='~'\n",
   );
+  await t.client.putJson("p/db", { a: 1 });
+  const { exit, stdout, stderr } = await t.keva("export p --format toml");
+  assert.deepEqual([exit, stdout], [1, ""]);
+  assert.match(stderr, /p\/db is an object in one key[^]*p\/db\/pool has null[^]*p\/db is both/);
 });
 
-test("each mistake warns, and edit can make and correct one", async (t) => {
-  await t.keva("import --prefix p --format yaml", { stdin: "a: 1" });
-  await t.client.putJson("p/b", { a: 1 });
-  assert.match((await t.keva("edit p/a", editor(() => "auto"))).stderr, /warning.*string/);
-  assert.match((await t.keva("put p/a", { stdin: "1.9.1\n" })).stderr, /string/);
-  assert.equal((await t.stored())["p/a"], "1.9.1");
-  assert.match((await t.keva("put p/a 1.10")).stderr, /now the number 1.1;/);
-  for (const stdin of ['{"a":2,}', '{\n"a":2,\n}']) {
-    assert.match((await t.keva("put p/b", { stdin })).stderr, /string/);
-  }
-  await t.keva("edit p/b", editor(() => '{"a":2}'));
-  await using live = await t.client.live("p/");
-  assert.deepEqual(live.value["b"], { a: 2 });
-});
-
-test("whole files and placeholders change without a warning, and edit corrects like put", async (t) => {
-  for (
-    const [contentType, stdin] of [["application/toml", "[db]\na = 1\n"], [
-      "application/yaml",
-      "a: 1\n",
-    ]] as const
-  ) {
-    await t.client.put("file", stdin, { contentType });
-    const [{ stderr }, item] = [await t.keva("put file", { stdin }), await t.client.get("file")];
-    assert.deepEqual([stderr, item?.text(), item?.contentType], ["", stdin, contentType]);
-  }
-  await t.keva("import --prefix p --format yaml", { stdin: "a:\nb: 5\nc: [1]" });
-  assert.equal((await t.keva("put p/a 10.0.0.5")).stderr, "");
-  assert.match((await t.keva("put p/b  --empty")).stderr, /get as null/);
-  await t.keva("edit p/b", editor(() => "6"));
-  await t.keva("put p/c", { stdin: "[\n1,\n]" });
-  await t.keva("edit p/c", editor(() => "[\n2\n]"));
-  assert.deepEqual(JSON.parse((await t.keva("export p --format json")).stdout), {
-    a: "10.0.0.5",
-    b: 6,
-    c: [2],
-  });
-});
-
-test("a typing mistake in an imported YAML file warns, and the file corrects it", async (t) => {
-  const run = (stdin: string) => t.keva("import --prefix p --format yaml", { stdin });
-  await run("a: 20\nb: true\nc: x\nd:");
-  const stdin = "a: -3o\nb: auto\nc: 'z'\nd: word";
-  assert.deepEqual((await run(stdin)).stderr.match(/p\/\w becomes/g), [
-    "p/a becomes",
-    "p/b becomes",
-  ]);
-  assert.match((await run(stdin)).stdout, /4 unchanged/);
-  await run("a: 30");
-  assert.deepEqual(JSON.parse((await t.keva("export p --format json")).stdout), {
-    a: 30,
-    b: "auto",
-    c: "z",
-    d: "word",
-  });
-});
-
-test("an empty mapping takes members, and a boolean warns if it becomes a number", async (t) => {
+test("an empty mapping takes members", async (t) => {
   const run = (stdin: string) => t.keva("import --prefix p --format yaml", { stdin });
   await run("flags: {}\nlabels: {}");
-  assert.doesNotMatch((await run("flags: {beta: true}")).stderr, /warning/);
+  assert.equal((await run("flags: {beta: true}")).exit, 0);
   await t.client.delete("p/flags");
-  assert.doesNotMatch((await run("flags: {}")).stderr, /warning/);
-  assert.match((await t.keva("put p/flags/beta 0")).stderr, /was a boolean/);
+  assert.equal((await run("flags: {}")).exit, 0);
   await using live = await t.client.live("p/");
   for (const value of [live.value, JSON.parse((await t.keva("export p --format json")).stdout)]) {
-    assert.deepEqual(value, { flags: { beta: 0 }, labels: {} });
+    assert.deepEqual(value, { flags: { beta: true }, labels: {} });
   }
   assert.equal((await t.keva("export p --format dir --file @/out")).exit, 0);
-  assert.equal(await Deno.readTextFile(`${t.folder}/out/flags/beta`), "0");
+  assert.equal(await Deno.readTextFile(`${t.folder}/out/flags/beta`), "true");
   assert.equal(await Deno.readTextFile(`${t.folder}/out/labels`), "{}");
-});
-
-test("no value changes its kind without a warning", async (t) => {
-  const run = (value: string) =>
-    t.keva("import --prefix p --format yaml", { stdin: `a: ${value}` });
-  const kinds = ["5", "true", "[1]"];
-  for (const change of [run, (value: string) => t.keva(`put p/a ${value}`)]) {
-    for (const before of kinds) {
-      for (const after of [...kinds, "null", "word"]) {
-        await run(before);
-        assert.equal(
-          /warning/.test((await change(after)).stderr),
-          before !== after,
-          before + after,
-        );
-      }
-    }
-  }
-  await run("flase");
-  assert.match((await t.keva("put p/a false")).stderr, /stays a string/);
-  assert.equal((await t.keva("put p/a true")).stderr, "");
-  await run("2o");
-  assert.match((await t.keva("put p/a 25")).stderr, /stays a string; .* makes it a number/);
-  for (const value of ["26", "1.2.3", "1.10", "3fa9c1d", "123456", "v1", "007"]) {
-    assert.equal((await t.keva(`put p/a ${value}`)).stderr, "", value);
-  }
-});
-
-test("put warns of a new key that becomes the same variable as another", async (t) => {
-  await t.keva("import --prefix p --format yaml", { stdin: "db:\n  host: a" });
-  assert.match(
-    (await t.keva("put p/DB_HOST b --content-type text/plain")).stderr,
-    /p\/DB_HOST and p\/db\/host become one variable/,
-  );
-  assert.equal((await t.keva("put p/DB_USER b")).stderr, "");
-});
-
-test("a new flag beside imported ones warns that it is a string", async (t) => {
-  await t.keva("import --prefix p --format yaml", { stdin: "a: true" });
-  for (const key of ["p/b", "p/features/new/b"]) {
-    assert.match((await t.keva(`put ${key} false`)).stderr, /is new, so it is a string/);
-  }
-  for (const line of ["p/c word", "q/a 1", "q/b 2"]) {
-    assert.equal((await t.keva(`put ${line}`)).stderr, "");
-  }
-});
-
-test("digits warn when they become a number in place of null or a string", async (t) => {
-  await t.keva("import --prefix p --format yaml", { stdin: "pin:\ndebug: true" });
-  assert.match((await t.keva("put p/pin 1234")).stderr, /was null, and is now the number 1234/);
-  assert.equal((await t.keva("put p/pin 1235")).stderr, "");
-  await t.keva("put p/debug flase");
-  assert.match((await t.keva("put p/debug 0")).stderr, /was a string, and is now the number 0/);
-});
-
-test("put, edit and import warn when they change a key that another overrides", async (t) => {
-  const load = (stdin: string) => t.keva("import --prefix p/q --format yaml", { stdin });
-  await load("db: {host: a, h: a}");
-  await t.keva("put p/q/DB_HOST b");
-  const warning = /"keva run p.q." uses only p.q.DB_HOST/;
-  assert.match((await t.keva("put p/q/db/host c")).stderr, warning);
-  assert.match((await t.keva("edit p/q/db/host", editor(() => "d"))).stderr, warning);
-  assert.match((await load("db: {host: e}")).stderr, /DB_HOST and the changed p.q.db.host become/);
-  assert.equal((await t.keva("put p/q/db/h c")).stderr, "");
-});
-
-test("names that would keep a program from starting warn, and other scripts do not", async (t) => {
-  const load = (stdin: string) => t.keva("import --prefix p --format yaml --prune", { stdin });
-  assert.match((await load("db: {a-b: x, a_b: x}")).stderr, /"keva run p." cannot start/);
-  assert.doesNotMatch((await load("db: {a-b: z}\n首页: x")).stderr, /warning/);
-  for (const name of ["db/a_b", "db.a.b"]) {
-    assert.match((await t.keva(`put p/${name} x`)).stderr, /and p.db.a-b .* cannot start/);
-  }
-  assert.equal((await t.keva("put p/关于 x")).stderr, "");
 });
 
 test("the command that stores a draft goes to the same cluster", async (t) => {
   await t.client.putJson("p/a", { a: 1 });
   const { stderr } = await t.keva("edit p/a -e n1:2", editor(() => "{"));
   assert.match(stderr, /keva put p.a .* --endpoints n1:2/);
-});
-
-test("a version, an id or a hash warns if it is read as a number", async (t) => {
-  await t.client.putJson("p/version", 1.9);
-  for (const text of ["1.10", "0007", "12e4567"]) {
-    assert.match((await t.keva(`put p/version ${text}`)).stderr, /is read as the number/, text);
-  }
-  for (const text of ["1.5", "2.0", "100"]) {
-    assert.equal((await t.keva(`put p/version ${text}`)).stderr, "", text);
-  }
-  assert.match((await t.keva("put p/version 01234")).stderr, /exports in YAML keep its spelling/);
-});
-
-test("edit warns if valid JSON is of another kind", async (t) => {
-  await t.client.putJson("p/flag", true);
-  const runEditor: RunEditor = async (path) => ok(await Deno.writeTextFile(path, '"false"'));
-  const { stderr } = await t.keva("edit p/flag", { runEditor });
-  assert.match(stderr, /p\/flag becomes a string, but was a boolean/);
-});
-
-test("an export names a value that some readers of .env would expand", async (t) => {
-  await t.client.put("p/PASSWORD", "pa$word");
-  assert.match((await t.keva("export p --format env")).stderr, /p\/PASSWORD has a \$/);
-});
-
-test("words that YAML disputes stay strings without a warning", async (t) => {
-  await t.keva("import --prefix p --format yaml", { stdin: "LAND: NO\n" });
-  assert.equal((await t.keva("put p/LAND SE")).stderr, "");
-});
-
-test("edit warns if the correction of an imported typing mistake stays a string", async (t) => {
-  await t.keva("import --prefix p --format yaml", { stdin: "n: 2o\n" });
-  const runEditor: RunEditor = async (path) => ok(await Deno.writeTextFile(path, "30"));
-  assert.match((await t.keva("edit p/n", { runEditor })).stderr, /stays a string/);
 });

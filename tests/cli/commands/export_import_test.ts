@@ -196,7 +196,7 @@ Deno.test("export reports a path that it cannot write to, and does not change it
     return keva(["export", "--file", file], { cluster, overrides: { ports } });
   };
   const cases = {
-    [directory]: /^keva: cannot write [^:]*: Is a directory\n$/,
+    [directory]: /^keva: cannot write [^:]*: it is not a regular file\n$/,
     [`${directory}/none/f`]: /^keva: cannot write [^:]*f: No such file or directory\n$/,
     "/dev/null": /^keva: --file needs a regular file, and \/dev\/null is not one; write > \/dev/,
   };

@@ -113,8 +113,9 @@ test(
       const line of ["revert app/ --to 1h", "delete --prefix app/", "import @app.env --prefix app/"]
     ) {
       const { exit, stdout, stderr } = await job(`${line} --dry-run`);
-      assert.deepEqual([exit, stdout.includes("- app/secret\n")], [0, true], line);
-      assert.match(stderr, /would be refused: you may not write/);
+      const code = line.startsWith("import") ? 1 : 0;
+      assert.deepEqual([exit, stdout.includes("- app/secret\n")], [code, true], line);
+      assert.match(stderr, /you may not write/);
     }
   },
 );

@@ -131,7 +131,6 @@ Deno.test("the shell completes commands and their options", async () => {
 Deno.test("commands from a pipe run until the first failure", async () => {
   const cluster = withoutMembers(
     fakeCluster(
-      new Response(null, { status: 204 }),
       done({ revision: 1 }),
       new Response(null, { status: 204 }),
     ),

@@ -173,7 +173,7 @@ test(
     }
     assert.doesNotMatch((await keva(`revert shop/ --to ${revision} --yes`)).stdout, /secret/);
     await client.put("shop/pin", "12345678901234567891", { contentType: "application/json" });
-    const { stderr } = await keva("export shop/ --format json --file @out.json");
+    const { stderr } = await keva("export shop/ --format toml --file @out.toml");
     assert.match(stderr, /shop\/pin has a number/);
     assert.doesNotMatch(stderr, /12345/);
   },

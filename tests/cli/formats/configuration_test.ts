@@ -7,18 +7,20 @@ import { utf8 } from "../../../src/base/mod.ts";
 import { configurationText, readImportSource } from "../../../src/cli/formats/configuration.ts";
 import { type Entry, TEXT_TYPE } from "../../../src/cli/formats/entry.ts";
 import { formatOfFile } from "../../../src/cli/formats/format_option.ts";
+import { Losses } from "../../../src/cli/formats/losses.ts";
 import { need, testWith } from "../../support/needs.ts";
 import { fc } from "../../support/property.ts";
 import { world } from "../fake_context.ts";
 
-type TextFormat = "env" | "json" | "yaml" | "toml";
+type TextFormat = "env" | "docker" | "json" | "yaml" | "toml";
 const TREE_FORMATS = ["json", "yaml", "toml"] as const;
 const decoded = (bytes: Uint8Array) => new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes);
 
 async function read(format: TextFormat, content: string | Uint8Array) {
   const { context, stderr } = world({ files: { f: content } });
-  const options = { file: "f", format, prefix: utf8("p/"), withHidden: false };
+  const options = { file: "f", format, prefix: utf8("p/"), losses: new Losses() };
   const { items } = await readImportSource(context, options);
+  options.losses.settle(context, { lossy: true });
   const entries = items.map(({ key, value, contentType }) => ({
     name: decoded(key).slice(2),
     value,
@@ -27,8 +29,8 @@ async function read(format: TextFormat, content: string | Uint8Array) {
   return { entries, values: valuesOf(entries), warnings: stderr() };
 }
 
-function written(format: TextFormat, entries: readonly Entry[]): string {
-  return configurationText(format, entries, { warn() {} });
+function written(format: TextFormat, entries: readonly Entry[], lose = () => {}): string {
+  return configurationText(format, entries, { lose });
 }
 
 function valuesOf(entries: readonly Entry[]): Record<string, string> {
@@ -48,7 +50,7 @@ const text = fc.oneof(
   fc.constantFrom("007", "1.10", "no", "null", "~", "<<", "0x1F", "1e3", "12:30", "2026-01-02"),
 );
 
-Deno.test("any keys and text values survive an export and an import as JSON, YAML and TOML", async () => {
+Deno.test("any keys and text values survive an export and an import as JSON, YAML and TOML, or are a loss", async () => {
   const segment = fc.oneof(fc.constantFrom("a", "b", "", "__proto__", "x".repeat(1_100)), text);
   const name = fc.array(segment, { maxLength: 3 }).map((parts) => parts.join("/"));
   const values = fc.array(fc.tuple(name, text)).map((pairs) => new Map(pairs));
@@ -57,7 +59,8 @@ Deno.test("any keys and text values survive an export and an import as JSON, YAM
     values,
     async (format, map) => {
       const entries = textEntries(map);
-      assert.deepEqual((await read(format, written(format, entries))).entries, entries);
+      const file = written(format, entries, () => fc.pre(false));
+      assert.deepEqual((await read(format, file)).entries, entries);
     },
   );
   await fc.assert(property, { numRuns: 600 });
@@ -74,7 +77,7 @@ const OTHER_PARSERS = {
 };
 
 Deno.test("a document means the same to another parser after an import and an export", async () => {
-  const name = text.filter((one) => !one.includes("/") && one !== "" && one !== "<<");
+  const name = fc.oneof(text.filter((one) => one !== "<<"), fc.constantFrom("text/html", ""));
   const { mapping } = fc.letrec((tie) => ({
     value: fc.oneof(
       { maxDepth: 3 },
@@ -87,9 +90,9 @@ Deno.test("a document means the same to another parser after an import and an ex
   const format = fc.constantFrom(...TREE_FORMATS);
   const plain = (value: unknown) => JSON.parse(JSON.stringify(value));
   const property = fc.asyncProperty(format, format, mapping, async (from, to, document) => {
-    const { entries } = await read(from, OTHER_PARSERS[from].write(document));
-    const exported = written(to, entries);
-    assert.deepEqual(plain(OTHER_PARSERS[to].read(exported)), plain(document));
+    const { entries, warnings } = await read(from, OTHER_PARSERS[from].write({ a: document }));
+    const exported = written(to, entries, () => assert.fail("a loss"));
+    assert.deepEqual([plain(OTHER_PARSERS[to].read(exported)).a, warnings], [plain(document), ""]);
   });
   await fc.assert(property, { numRuns: 600 });
 });
@@ -135,20 +138,27 @@ const FILES: [TextFormat, string, Record<string, string>, RegExp?][] = [
   ["env", "# c\n\n export A=b # c\nB = 'x y'\nC=\nD: 007\n", { A: "b", B: "x y", C: "", D: "007" }],
   ["env", 'K="a\nb=c\n"\nL="a\\nb"\nM=\'a\\nb\'', { K: "a\nb=c\n", L: "a\nb", M: "a\\nb" }],
   ["env", 'J="{\\"a\\":1}"\nI=\'it\\\'s\'\nN= # none', { J: '{"a":1}', I: "it's", N: "" }],
-  ["env", 'W="C:\\dir\\"\nX="y"\n__proto__=a"b', { W: "C:\\dir\\", X: "y", ["__proto__"]: 'a"b' }],
-  ["env", "A=1\nB=#fff\n", { A: "1", B: "#fff" }, /f, line 2: B is stored with its #/],
+  [
+    "env",
+    'W="C:\\dir\\"\nX="y"\n__proto__=a"b',
+    { W: "C:\\dir\\", X: "y", ["__proto__"]: 'a"b' },
+    /line 1: W needs escapes/,
+  ],
+  ["env", "A=1\nB=#fff\n", { A: "1", B: "#fff" }, /f, line 2: B has a #/],
   ["env", 'A="C:\\new"', { A: "C:\new" }, /f, line 1: A .* single quotes/],
   ["env", 'A=".\\node"', { A: ".\node" }, /f, line 1: A .* single quotes/],
   ["env", "A=“b”\n", { A: "“b”" }, /f, line 1: A .* typographic quotes/],
   ["env", "A=${B}/x\n", { A: "${B}/x" }, /f, line 1: A .* not expanded/],
-  ["env", "A='1\n'\nA=2\n", { A: "2" }, /f, line 3: A is in line 1 too/],
+  ["env", "A='1\n'\nA=2\n", { A: "2" }],
+  ["env", `A={"b":"c'd"}`, { A: `{"b":"c'd"}` }, /f, line 1: A needs escapes/],
+  ["docker", `# c\n A="b" #'$C \n\nD=`, { A: `"b" #'$C `, D: "" }],
   [
     "json",
     '{ // c\n"a.b": {"c": {}}, "d/e": 1, }',
     { "a.b/c": "{}", "d/e": "1" },
-    /"d\/e" has a slash/,
+    /line 2: the name "d\/e" would be nested/,
   ],
-  ["json", '{"a":\n{"b/c": 1}}', { "a/b/c": "1" }, /f, line 2: "b\/c" has a slash/],
+  ["json", '{"a":\n{"b/c": 1}}', { a: '{"b/c":1}' }],
   ["yaml", "---\na: &x\n  b: 1\n  c: 2\nd:\n  b: 3\n  <<: *x\n---\n", {
     "a/b": "1",
     "a/c": "2",
@@ -156,7 +166,9 @@ const FILES: [TextFormat, string, Record<string, string>, RegExp?][] = [
     "d/c": "2",
   }],
   ["yaml", "on: !!str 1\n007: |\n  a\n  b\n", { on: "1", "007": "a\nb\n" }, /line 1: the name on /],
-  ["yaml", "a:\n  b: no\n", { "a/b": "no" }, /line 2: a\/b has no, on which YAML 1.1 and 1.2/],
+  ["yaml", "a:\n  b: no\n", { "a/b": "no" }, /line 2: b has a value such as no/],
+  ["yaml", "a: [1, [0644]]\n", { a: "[1, [0644]]" }, /line 1: a has a value such as/],
+  ["yaml", "a: 12:30\nb: 1e-3\nc: 'no'\n", { a: "12:30", b: "1e-3", c: "no" }],
   ["yaml", "# nothing\n", {}],
   ["toml", 'a.b = 1\n"c.d" = """\nx\ny"""\n[[s]]\nh = 1\n[s.t]\nu = 2\n[[s]]\n[e]\n', {
     "a/b": "1",
@@ -192,6 +204,9 @@ Deno.test("what cannot be read is refused with its line", async () => {
     ["json", '{"a": "\\ud800"}', /^f, line 1: .*half of a character/],
     ["json", "[1]", /^f: it is a list/],
     ["json", '{"a":'.repeat(100_000), /^f: it is nested too deeply/],
+    ["yaml", `a: 1\nb: ${"[".repeat(1_000_000)}`, /^f, line 2: it is nested too deeply/],
+    ["json", `{"a": [${"1,".repeat(600_000)}1]}`, /^the file has more than 1\S* MiB.*--in-parts/],
+    ["docker", "A=1\nFROM_THE_HOST\n", /^f, line 2: it is not NAME=VALUE/],
     ["yaml", "a: 1\n---\nb: 2\n", /^f, line 3: a second document/],
     ["yaml", "a: 1\na: 2\n", /^f, line 2: "a" is in line 1 already/],
     ["yaml", "a: 1\nb: !Ref c\n", /^f, line 2: a tag \(!\) cannot/],

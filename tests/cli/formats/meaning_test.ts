@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { EMPTY, parseTypedValue } from "../../../src/base/mod.ts";
 import { configurationText, readImportSource } from "../../../src/cli/formats/configuration.ts";
+import { Losses } from "../../../src/cli/formats/losses.ts";
+import { variableValue } from "../../../src/cli/formats/variable_value.ts";
 import { program, testWith } from "../../support/needs.ts";
 import { fc } from "../../support/property.ts";
 import { world } from "../fake_context.ts";
@@ -54,6 +56,9 @@ const SPELLINGS = {
     "2026-01-02t03:04:05z 2026-01-02T03:04:05.5+01:00 9_007_199_254_740_993",
 };
 
+/** Keva reads these as YAML 1.2 does, or as their digits suggest. PyYAML knows only YAML 1.1. */
+const ONLY_YAML_1_2 = /[ [](12:30|0o17|-\.5)([\]},]|$)/;
+
 /** A file with random values under the names V0, V1 and so on. */
 function randomFile(format: Format): string {
   if (format === "env") {
@@ -81,29 +86,35 @@ function randomFile(format: Format): string {
 
 async function imported(format: Format, file: string) {
   const { context, stderr } = world({ files: { f: file } });
-  const { items } = await readImportSource(context, {
-    file: "f",
-    format,
-    prefix: EMPTY,
-    withHidden: false,
-  });
+  const losses = new Losses();
+  const { items } = await readImportSource(context, { file: "f", format, prefix: EMPTY, losses });
+  losses.settle(context, { lossy: true });
   const decoder = new TextDecoder();
   const entries = items.map((item) => ({
     ...item,
     name: decoder.decode(item.key),
     text: decoder.decode(item.value),
   }));
-  return { entries, doubted: stderr().match(/(?<= nest )V\d+|V\d+(?=.* disagree)/g) ?? [] };
+  // Each value has a line of its own.
+  const lines = file.split("\n");
+  const refused = Array.from(
+    stderr().matchAll(/f, line (\d+)/g),
+    ([, line]) => lines[Number(line) - 1],
+  );
+  const doubted = format === "env"
+    ? []
+    : [...refused, ...lines.filter((line) => ONLY_YAML_1_2.test(line))];
+  return { entries, doubted: doubted.map((line) => /V\d+/.exec(line ?? "")?.[0]) };
 }
 
 testWith("a value that Node misreads does not cost it the next variable", [NODE], async () => {
   const { entries } = await imported("json", JSON.stringify({ A: "'\"\nb='", B: "x y" }));
-  const env = configurationText("env", entries, { warn() {} });
+  const env = configurationText("env", entries, { lose() {} });
   assert.equal(output(env, "node", "-p", READ_IN_NODE)["B"], "x y");
 });
 
 for (const from of FORMATS) {
-  testWith(`values of ${from} mean the same in every format, or a warning names them`, [
+  testWith(`values of ${from} mean the same in every format, or are named as a loss`, [
     PYTHON,
     NODE,
     SHELL,
@@ -114,7 +125,7 @@ for (const from of FORMATS) {
       const warned = new Set<string | undefined>(doubted);
       const got = judged(
         to,
-        configurationText(to, entries, { warn: (name) => warned.add(name.split("/")[0]) }),
+        configurationText(to, entries, { lose: (name) => warned.add(name.split("/")[0]) }),
       );
       assert.ok(warned.size < Object.keys(expected).length / 2);
       for (const [name, value] of Object.entries(expected)) {
@@ -124,18 +135,19 @@ for (const from of FORMATS) {
 
     const variables = entries.map((entry, at) => ({ ...entry, name: `V${at}` }));
     const warned = new Set<string>();
-    const env = configurationText("env", variables, { warn: (name) => warned.add(name) });
+    const env = configurationText("env", variables, { lose: (name) => warned.add(name) });
     assert.ok(warned.size < variables.length / 2);
     const inNode = output(env, "node", "-p", READ_IN_NODE);
     const inShell = output(`set -a\n${env}node -p 'JSON.stringify(process.env)'`, "sh");
-    for (const { name, text } of variables) {
+    for (const { name, ...stored } of variables) {
+      const text = new TextDecoder().decode(variableValue(stored));
       if (!warned.has(name)) assert.deepEqual([inNode[name], inShell[name]], [text, text]);
     }
   });
 
   Deno.test(`a program gets from values of ${from} what their export as JSON has`, async () => {
     for (const entry of (await imported(from, randomFile(from))).entries) {
-      const json = configurationText("json", [{ ...entry, name: "a" }], { warn() {} });
+      const json = configurationText("json", [{ ...entry, name: "a" }], { lose() {} });
       assert.deepEqual(
         { a: parseTypedValue(entry.text, entry.contentType) },
         parseTypedValue(json, "application/json"),

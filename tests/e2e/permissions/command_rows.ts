@@ -42,7 +42,7 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
   "import": [
     [t.READS_AND_WRITES, "echo b=new > a.env; keva import a.env --prefix app/ --prune"],
     [
-      { complete: t.READS_KEY.complete },
+      t.READS_AND_WRITES,
       "echo b=new > a.env; keva import a.env --prefix app/shut/ --dry-run",
     ],
   ],

@@ -336,7 +336,7 @@ Deno.test("describeCommand() shows keys escaped, sizes, and no value", () => {
 Deno.test("decodeCommand() counts both branches of a transaction, and bounds what may be appended to", () => {
   const get = { kind: "get", key: utf8("k") } as const;
   const many = (count: number) => new Array(count).fill(get);
-  const half = limits.operationsPerLargeCommandMax / 2;
+  const half = limits.transactionOperationsCeiling / 2;
   const full = { checks: [], steps: many(half), elseSteps: many(half) };
   assert.ok(decodeCommand(encodeCommand(full)).ok);
   assert.equal(decodeCommand(encodeCommand({ ...full, elseSteps: many(half + 1) })).ok, false);

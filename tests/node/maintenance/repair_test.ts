@@ -347,6 +347,20 @@ Deno.test("a lost value counts as one damage, also when its key is written again
   assert.equal(cluster.node("n1").status().damage?.found, 1);
 });
 
+Deno.test("a lost value of JSON is replaced by a put that names no type", async () => {
+  const cluster = await withData({ nodes: 1 });
+  const service = new Service({ replica: cluster.node("n1"), clock: cluster.host("n1").clock });
+  const item = { key: utf8("list"), value: utf8("[1]"), contentType: "application/json" };
+  valueOf(await cluster.wait(service.put(nobody, item)));
+  for (let at = 0; at < 60; at++) await put(cluster, "filler", textOf("filler"));
+  await cluster.clock.advance(500);
+  damage(cluster, "n1", "list");
+  assert.equal(await read(cluster, "n1", "list"), "dataWrong");
+  const untyped = { ...item, value: utf8("[2]"), contentType: "", keepsType: "always" } as const;
+  valueOf(await cluster.wait(service.put(nobody, untyped)));
+  assert.equal(placeOf(cluster, "n1", "list").contentType, item.contentType);
+});
+
 Deno.test("a single node names its lost values one after the other, and refuses backups", async () => {
   const cluster = await withData({ nodes: 1 });
   const node = cluster.node("n1");

@@ -110,7 +110,8 @@ Deno.test("Service.transact() enforces the limits of single writes and of transa
     "ok",
   );
   const over = await transact({ steps: many(1), elseSteps: many(operationsPerCommandMax) });
-  assert.match(over, /^bodyInvalid: .* has 129/);
+  assert.match(over, /^upgradeIncomplete/);
+  assert.match(await transact({ steps: many(10_001) }), /^bodyInvalid: .* has 10001/);
   assert.equal(replica.commands.length, 1);
 });
 

@@ -121,7 +121,6 @@ export class DenoKvClient {
       checks: [{ kind: "revision", key: COUNTER, revision }],
       steps: this.#options.random.chance(1, 8) ? [...FILLER, ...STEPS] : STEPS,
       elseSteps: [],
-      mayBeLarge: true,
     });
     if (!done.ok) return assert.notEqual(done.error.code, "stepFailed", done.error.detail);
     assert.ok(service.level >= 2, "a step of level 2 was written at level 1");

@@ -20,6 +20,7 @@ import { DenoKvClient } from "../clients/deno_kv.ts";
 import { Expiries } from "../clients/expiries.ts";
 import { Hoarder } from "../clients/hoarder.ts";
 import { Reverts } from "../clients/reverts.ts";
+import { Settings } from "../clients/settings.ts";
 import { Tellers } from "../clients/tellers.ts";
 import { Watchers } from "../clients/watchers.ts";
 import { Etcd } from "../etcd/etcd.ts";
@@ -186,6 +187,7 @@ export class World {
       }),
       ...swarm.sharesStore ? [this.#gaps] : [],
       ...swarm.reverts ? [new Reverts(parts())] : [],
+      ...swarm.importsSettings ? [new Settings(parts())] : [],
       ...this.etcd ? [this.etcd] : [],
     ];
     const checking = this.actors.filter((actor) => actor.check);

@@ -9,6 +9,7 @@ import type { Mutant } from "./mutant.ts";
 import { PROTOCOL_MUTANTS } from "./protocol.ts";
 import { REGRESSION_MUTANTS } from "./regressions.ts";
 import { REPLICA_MUTANTS } from "./replica.ts";
+import { SETTINGS_MUTANTS } from "./settings.ts";
 import { SHARING_MUTANTS } from "./sharing.ts";
 import { STORAGE_MUTANTS } from "./storage.ts";
 import { UNDO_MUTANTS } from "./undo.ts";
@@ -27,6 +28,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ETCD_MUTANTS,
   ...SHARING_MUTANTS,
   ...UNDO_MUTANTS,
+  ...SETTINGS_MUTANTS,
   ...WORST_DAY_MUTANTS,
   ...AUTOPILOT_MUTANTS,
   ...HISTORY_MUTANTS,
