@@ -158,7 +158,6 @@ clusterTest(
   async ({ cluster }) => {
     await cluster.start();
     await using t = setting(cluster);
-    await t.client.put("a/a/b", "old");
     await t.client.put("a/A_B", "new");
     const script =
       `(trap '' TERM; echo start $A_B; ${WAIT}) & until [ -e fail ]; do sleep 0.05; done`;

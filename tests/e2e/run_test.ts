@@ -12,16 +12,18 @@ clusterTest("keva run passes on variables and the exit code", { nodes: 1 }, asyn
   await cluster.start();
   await using t = setting(cluster);
   await t.client.put("app/db/url", "a b\n$(c)");
-  await t.client.put("app/PATH", "/nowhere");
   const script = 'printf "start %s %s\\n" "$DB_URL" "$1"; ls > /dev/null && exit 7';
   const process = t.keva(["run", "app", "--", "sh", "-c", script, "sh", "--ttl"], {
     DB_URL: "old",
   });
   assert.equal((await process.end()).code, 7, process.text);
   assert.match(process.text, /start a b\n\$\(c\) --ttl/);
-  assert.match(process.text, /app\/PATH is left out/);
   assert.equal((await t.keva(["run", "typo/", "--", "true"]).end()).code, 1);
   assert.equal((await t.keva(["run", "app/", "--", "no-such-program"]).end()).code, 127);
+  await t.client.put("app/PATH", "/nowhere");
+  const refused = t.keva(["run", "app/", "--register", "me=x", "--", "echo", "start"]);
+  assert.deepEqual([(await refused.end()).code, starts(refused)], [1, []]);
+  assert.match(refused.text, /app\/PATH can change .* --allow PATH/);
 
   const inJob = t.keva(["edit", "app/PATH"], { VISUAL: "", EDITOR: "" });
   assert.equal((await inJob.end()).code, 1);
@@ -125,6 +127,29 @@ clusterTest("keva run --restart restarts once for a batch", { nodes: 1 }, async 
     "stop 2",
   ]);
 });
+
+for (const flags of ["--restart", "--one-at-a-time turns --settle 0"]) {
+  clusterTest(`keva run ${flags} passes on no part of a change that has an unfit key`, {
+    nodes: 1,
+  }, async ({ cluster }) => {
+    await cluster.start();
+    await using t = setting(cluster);
+    await t.client.put("a/A", "1");
+    const script = `echo start $A $B; ${WAIT}`;
+    const start = () => t.keva(["run", "a/", ...flags.split(" "), "--", "sh", "-c", script]);
+    const running = start();
+    await running.line(/start 1/);
+    await t.client.txn({
+      then: [{ op: "put", key: "a/A", value: "2" }, { op: "put", key: "a/B", value: "\0" }],
+    });
+    await running.line(/a\/B would not be text/);
+    const refused = start();
+    assert.deepEqual([(await refused.end()).code, starts(refused)], [1, []]);
+    await t.client.put("a/B", "b");
+    await running.line(/start 2 b/);
+    assert.deepEqual(starts(running), ["start 1", "start 2 b"]);
+  });
+}
 
 clusterTest("keva run --register holds a key as long as the program runs", { nodes: 1 }, async (
   { cluster },

@@ -32,8 +32,9 @@ const SETTLE_SECONDS = 5;
 
 const EPILOGUE = `
 Under app/, the key app/PORT becomes PORT, and app/db/url becomes DB_URL. Keys override the
-variables that are set already, and later prefixes override earlier ones. Variables that change what
-a program runs or trusts, such as PATH, LD_PRELOAD and NODE_OPTIONS, are left out with a warning.
+variables that are set already, and later prefixes override earlier ones. COMMAND gets all keys, or
+is not started. Variables that change what a program runs or trusts, such as PATH, LD_PRELOAD and
+NODE_OPTIONS, need --allow.
 
 Signals are passed on to COMMAND, unless it has got them too, and keva ends in the way that COMMAND
 does. Once it has started, it keeps running while the cluster cannot be reached. It is stopped if

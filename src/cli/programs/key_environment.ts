@@ -156,8 +156,8 @@ export class KeyEnvironment {
     if (all.length > 0 && empty.length === all.length) {
       throw new CommandError(`${empty.join("\n")}; check the prefix`);
     }
-    const { variables, warnings } = keyVariables(all, this.#options);
-    this.#warnOnce([...kept, ...empty, ...warnings]);
+    const variables = keyVariables(all, this.#options);
+    this.#warnOnce([...kept, ...empty]);
     return { variables, revision: options.revision, sources: all };
   }
 

@@ -63,12 +63,10 @@ type Item = {
   readonly revision?: number;
 };
 
-type Candidate = Pick<Item, "key" | "value"> & {
+type Candidate = Pick<Item, "value"> & {
   readonly name: string;
-  /** Whether the key is spelled like the name. */
-  readonly isExact: boolean;
-  /** Whether it is one of several variables of a list or object. */
-  readonly isPart: boolean;
+  /** What messages call it: its key, and its name if the key gives several variables. */
+  readonly label: string;
 };
 
 export type VariableOptions = {
@@ -79,60 +77,74 @@ export type VariableOptions = {
   readonly dotnet?: boolean | undefined;
 };
 
-export type KeyVariables = {
-  readonly variables: Variables;
-  /** Why keys were left out. */
-  readonly warnings: readonly string[];
-};
-
-/**
- * Later prefixes override earlier ones, and a key that is spelled like its variable overrides one
- * that is converted to it. Throws {@link CommandError} if the result is ambiguous.
- */
+/** Later prefixes override earlier ones. Throws {@link CommandError} if any setting would be lost. */
 export function keyVariables(
   prefixes: readonly PrefixItems[],
   options: VariableOptions,
-): KeyVariables {
-  const chosen = new Map<string, { name: string; text: string; setting: string }>();
+): Variables {
   const idOf = (name: string) => options.dotnet ? dotnetId(name) : name;
-  const warnings: string[] = [];
-  let bytes = 0;
+  let chosen: (Candidate & { readonly setting: string })[] = [];
   for (const { prefix, items } of prefixes) {
-    const settingOf = (key: Uint8Array) => idOf(spelling(key, prefix));
+    const settingOf = ({ key }: Item) => idOf(spelling(key, prefix));
+    const own = items.flatMap((item) =>
+      candidatesOf(item, prefix, options).map((one) => ({ ...one, setting: settingOf(item) }))
+    );
+    const ids = new Set(own.map(({ name }) => idOf(name)));
     // A list replaces that of an earlier prefix as a whole, even if it is shorter.
-    const settings = new Set(options.dotnet ? items.map(({ key }) => settingOf(key)) : []);
-    for (const [id, { setting }] of chosen) if (settings.has(setting)) chosen.delete(id);
-    const taken = new Map<string, Candidate>();
-    const candidates = items.flatMap((item) => candidatesOf(item, prefix, options));
-    for (const candidate of candidates.sort((a, b) => Number(b.isExact) - Number(a.isExact))) {
-      const { key, name, value, isPart } = candidate;
-      const [text, other] = [fromUtf8(value), taken.get(idOf(name))];
-      const leaveOut = (reason: string) =>
-        warnings.push(
-          `${isPart ? `${printableText(name)} of ` : ""}${printedKey(key)} is left out: ${reason}`,
-        );
-      if (name === "") leaveOut("it is the prefix itself, and has no name");
-      else if (other?.isExact) {
-        leaveOut(`${printedKey(other.key)} overrides it; delete one of them`);
-      } else if (UNSAFE.test(name) && !options.allow.includes(name)) {
-        leaveOut(`${name} can change what the program runs or trusts; --allow ${name} sets it`);
-      } else if (!text.ok || text.value.includes("\0")) leaveOut("its value is not text");
-      else if (name.length + value.length > VARIABLE_BYTES_MAX) {
-        leaveOut("its value is too long for a variable");
-      } else if (other !== undefined) {
-        const both = `${printedKey(other.key)} and ${printedKey(key)}`;
-        throw new CommandError(`${both} both become the variable ${name}; delete one of them`);
-      } else {
-        taken.set(idOf(name), candidate);
-        chosen.set(idOf(name), { name, text: text.value, setting: settingOf(key) });
-      }
-    }
+    const settings = new Set(options.dotnet ? items.map(settingOf) : []);
+    chosen = chosen.filter(({ name, setting }) =>
+      name === "" || !(ids.has(idOf(name)) || settings.has(setting))
+    ).concat(own);
   }
-  const variables = new Map(chosen.values().map(({ name, text }) => [name, text]));
-  for (const [name, text] of variables) bytes += name.length + utf8(text).length + OVERHEAD_BYTES;
-  if (bytes <= ENVIRONMENT_BYTES_MAX) return { variables, warnings };
-  const most = bytesText(ENVIRONMENT_BYTES_MAX);
-  throw new CommandError(`the variables would take more than ${most}; name a longer prefix`);
+  const faults = faultsOf(chosen, { allow: options.allow, idOf });
+  if (faults.length > 0) {
+    throw new CommandError(`not all keys can become variables: ${faults.join("; ")}`);
+  }
+  const bytes = chosen.reduce((sum, one) => sum + bytesOf(one) + OVERHEAD_BYTES, 0);
+  if (bytes > ENVIRONMENT_BYTES_MAX) {
+    const most = bytesText(ENVIRONMENT_BYTES_MAX);
+    throw new CommandError(`the variables would take more than ${most}; name a longer prefix`);
+  }
+  return new Map(chosen.map((one) => [one.name, textOf(one) as string]));
+}
+
+/** One phrase for each reason, with all keys that it concerns, so that one attempt shows them all. */
+function faultsOf(
+  all: readonly Candidate[],
+  { allow, idOf }: Pick<VariableOptions, "allow"> & { idOf: (name: string) => string },
+): string[] {
+  const named = all.filter(({ name }) => name !== "");
+  const unsafe = named.filter(({ name }) => UNSAFE.test(name) && !allow.includes(name));
+  const toAllow = [...new Set(unsafe.map(({ name }) => name))].join();
+  const clashes = [...Map.groupBy(named, ({ name }) => idOf(name)).values()]
+    .filter((group) => group.length > 1);
+  const orMove = "or move out of the prefix";
+  const reasons: (readonly [readonly Candidate[], string])[] = [
+    [unsafe, `can change what the program runs or trusts (add --allow ${toAllow}, ${orMove})`],
+    [
+      named.filter((one) => textOf(one) === undefined),
+      `would not be text (store as UTF-8 without zero bytes, ${orMove})`,
+    ],
+    [
+      named.filter((one) => bytesOf(one) > VARIABLE_BYTES_MAX),
+      `would exceed the 128 KiB of a variable (shorten, ${orMove})`,
+    ],
+    [all.filter(({ name }) => name === ""), `would have no name (rename, ${orMove})`],
+    ...clashes.map((group) =>
+      [group, `would share the name ${group[0]?.name} (keep one)`] as const
+    ),
+  ];
+  return reasons.filter(([keys]) => keys.length > 0)
+    .map(([keys, reason]) => `${listText(keys.map(({ label }) => label))} ${reason}`);
+}
+
+function textOf({ value }: Candidate): string | undefined {
+  const text = fromUtf8(value);
+  return text.ok && !text.value.includes("\0") ? text.value : undefined;
+}
+
+function bytesOf({ name, value }: Candidate): number {
+  return utf8(name).length + value.length;
 }
 
 function spelling(key: Uint8Array, prefix: Uint8Array): string {
@@ -150,7 +162,8 @@ function candidatesOf(
     : [{ name: variableName(spelled, separator), value: variableValue({ value, contentType }) }];
   return variables.map(({ name: given, value }) => {
     const name = uppercase ? given.toUpperCase() : given;
-    return { key, value, name, isExact: name === spelled, isPart: variables.length > 1 };
+    const part = variables.length > 1 ? `${printableText(name)} of ` : "";
+    return { value, name, label: part + printedKey(key) };
   });
 }
 
