@@ -32,15 +32,10 @@ export type GuardedProgram = {
   setDeadline(afterMs: number): void;
   /** Sends a signal. Returns the ids of other users' processes, which refuse it. */
   signal(name: SignalName | "SIGKILL"): Promise<readonly number[]>;
-  /** Passes on a signal that this process has got, unless the program has got it too. */
+  /** Passes a signal on to the main process, unless a shared terminal sends it to both. */
   passOn(name: SignalName): void;
   /** From now on, the program gets SIGKILL without a grace period if this process is killed. */
   endWithParent?(): void;
-  /**
-   * Whether the program itself has sent a signal that this process has got. In a terminal both are
-   * in one process group, which a script signals with `kill 0`.
-   */
-  hasSent?(name: SignalName): Promise<boolean> | false;
   /** The signal that has ended the program, if any. */
   readonly endedBy?: string | undefined;
   /** The processes that `stop` had to kill, each as "node (pid 7)". */
@@ -52,23 +47,28 @@ export type GuardedProgram = {
   stop(): Promise<void>;
 };
 
+/**
+ * The program stops its own children: they get SIGTERM only after its end, or `graceMs` after its
+ * SIGTERM. So `stop` may take twice as long, and does not keep the deadline.
+ */
+export type AsIfAlone = {
+  /**
+   * The program stays in the session of this process if that has a terminal. Only Linux then finds
+   * its processes whose parent has ended.
+   */
+  readonly sharesTerminal: boolean;
+  /** Called for each process that gets SIGTERM only after `graceMs`, as "node (pid 7)". */
+  readonly onLateSignal: (name: string) => void;
+  /** Until this aborts, the program may be prepared again, even if Keva's files are replaced. */
+  readonly restartsUntil: AbortSignal;
+};
+
 /** Prepares a program. The caller must call `stop` even if it never starts the program. */
 export type PrepareProgram = (
   options: {
     readonly command: readonly string[];
     readonly graceMs: number;
-    /**
-     * The program stops its own children: they get SIGTERM only after its end. With `sharesTerminal`,
-     * it stays in the session of this process if that has a terminal. Only Linux then finds its
-     * processes whose parent has ended.
-     */
-    readonly asIfAlone?: {
-      readonly sharesTerminal: boolean;
-      /** Called for each process that gets SIGTERM only after a wait, as "node (pid 7)". */
-      readonly onLateSignal?: (name: string) => void;
-      /** Until this aborts, the program may be prepared again, even if Keva's files are replaced. */
-      readonly restartsUntil?: AbortSignal;
-    };
+    readonly asIfAlone?: AsIfAlone;
   },
 ) => Promise<Result<GuardedProgram, string>>;
 

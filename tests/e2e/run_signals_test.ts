@@ -29,87 +29,53 @@ function childrenOf(pid: number): number[] {
     [];
 }
 
-runTest("SIGTERM to all processes of a service reaches the program once", [], async (t) => {
-  const process = t.keva(["run", "a/", "--", "sh", "-c", REPORTER]);
-  await process.line(/start/);
-  for (const pid of childrenOf(process.pid)) Deno.kill(pid, "SIGTERM");
-  process.signal("SIGTERM");
-  await process.line(/got TERM/);
-  process.signal("SIGUSR2");
-  await process.line(/got USR2/);
-  assert.deepEqual(process.text.match(/got \w+/g), ["got TERM", "got USR2"]);
-});
-
 const SETSID = program("setsid", "setsid", "true");
+const BASH = program("bash", "bash", "-c", ":");
 
-runTest("SIGTERM to the process group of keva reaches a script and its command once", [
-  SETSID,
-], async (t) => {
-  const command = [
-    "--grace",
-    "3600",
-    "--",
-    "sh",
-    "-c",
-    'trap : TERM USR2; sh -c "$0"; :',
-    REPORTER,
-  ];
-  const process = t.under("setsid", (words) => [...words, ...command]);
-  await process.line(/start/);
-  Deno.kill(-process.pid, "SIGTERM");
-  await process.line(/got TERM/);
-  Deno.kill(-process.pid, "SIGUSR2");
-  await process.line(/got USR2/);
-  assert.deepEqual(process.text.match(/got \w+/g), ["got TERM", "got USR2"]);
-});
+runTest(
+  "a signal to keva or to its process group reaches the program once",
+  [SETSID],
+  async (t) => {
+    const command = ["--grace", "3600", "--", "sh", "-c", REPORTER];
+    const process = t.under("setsid", (words) => [...words, ...command]);
+    await process.line(/start/);
+    const names = ["INT", "QUIT", "TERM", "USR2"] as const;
+    for (const [at, name] of names.entries()) {
+      Deno.kill(at % 2 === 0 ? -process.pid : process.pid, `SIG${name}`);
+      await process.line(new RegExp(`got ${name}`));
+    }
+    assert.deepEqual(process.text.match(/(?<=got )\w+/g), names);
+  },
+);
 
-/** It starts a job, in a group of its own if asked to, and prints how that ends. */
+/** It starts a job, and prints how that ends. */
 const EMPLOYER = `$SIG{$_} = sub { print "got $_[0]\\n" } for qw(INT QUIT TERM); $| = 1;
   unless (fork) {
-    $SIG{$_} = "DEFAULT" for qw(INT QUIT TERM); setpgrp if @ARGV; print "start\\n";
+    $SIG{$_} = "DEFAULT" for qw(INT QUIT TERM); print "start\\n";
     select undef, undef, undef, 0.05 until -e "over"; exit;
   }
   wait; print "job $?\\n"`;
 
 for (
-  const [name, isForGroup] of [["SIGINT", false], ["SIGQUIT", false], ["SIGTERM", true]] as const
+  const [name, wrapper] of [
+    ["SIGINT", []],
+    ["SIGQUIT", []],
+    ["SIGTERM", []],
+    ["SIGTERM", ["sh", "-c", '"$@"; :', "sh"]],
+  ] as const
 ) {
-  runTest(`${name} to ${isForGroup ? "the group" : "the pid"} of keva spares a job outside of it`, [
-    SETSID,
+  runTest(`${name} spares the job of a server${wrapper.length ? " below a wrapper" : ""}`, [
     program("perl", "perl", "-v"),
   ], async (t, directory) => {
-    const command = ["--grace", "3600", "--", "perl", "-e", EMPLOYER, ...isForGroup ? ["own"] : []];
-    const process = t.under("setsid", (words) => [...words, ...command]);
+    const command = [...wrapper, "perl", "-e", EMPLOYER];
+    const process = t.keva(["run", "a/", "--grace", "3600", "--", ...command]);
     await process.line(/start/);
-    Deno.kill(isForGroup ? -process.pid : process.pid, name);
+    process.signal(name);
     await process.line(/got/);
     Deno.writeTextFileSync(`${directory}/over`, "");
     assert.equal((await process.line(/job (\d+)/))[1], "0");
   });
 }
-
-runTest("a job outside of a signalled group may take longer than --grace", [
-  SETSID,
-  program("perl", "perl", "-v"),
-], async (t, directory) => {
-  const command = ["--grace", "0.2", "--", "perl", "-e", EMPLOYER, "own"];
-  const process = t.under("setsid", (words) => [...words, ...command]);
-  await process.line(/start/);
-  Deno.kill(-process.pid, "SIGTERM");
-  await process.line(/got/);
-  await pause(2_000);
-  Deno.writeTextFileSync(`${directory}/over`, "");
-  assert.equal((await process.line(/job (\d+)/))[1], "0");
-});
-
-runTest("SIGINT reaches a server below a wrapper and its shell, as under npm", [], async (t) => {
-  const wrapper = `process.on("SIGINT", () => {});
-    child_process.spawn("sh", ["-c", 'sh -c "$0"; :', process.argv[1]], { stdio: "inherit" });`;
-  const process = t.keva(["run", "a/", "--", "node", "-e", wrapper, REPORTER]);
-  await process.line(/start/);
-  process.signal("SIGINT");
-  await process.line(/got INT/);
-});
 
 for (const isRestarting of [false, true]) {
   const when = isRestarting ? "during a restart" : "at a stop";
@@ -204,11 +170,28 @@ runTest(
     await until("it goes on", () => !isStopped());
     type("\x03");
     await process.line(/got INT/);
-    Deno.kill(Number(keva), "SIGQUIT");
-    await process.line(/got QUIT/);
-    assert.deepEqual(process.text.match(/got \w+/g), ["got INT", "got QUIT"]);
+    Deno.kill(Number(keva), "SIGUSR2");
+    await process.line(/got USR2/);
+    assert.deepEqual(process.text.match(/got \w+/g), ["got INT", "got USR2"]);
   },
 );
+
+runTest("in the background of a terminal, keva passes SIGINT on", [SCRIPT, BASH], async (
+  t,
+  directory,
+) => {
+  Deno.writeTextFileSync(`${directory}/main.sh`, REPORTER);
+  const process = t.under("script", (words) => {
+    const line = `bash -mc '${words.join(" ")} -- sh main.sh & wait'`;
+    return ["-qefc", line, "/dev/null"];
+  });
+  const [, keva] = await process.line(/start \d+ (\d+)/);
+  Deno.kill(Number(keva), "SIGINT");
+  await process.line(/got INT/);
+  // The end of the terminal would not stop a job in its background.
+  Deno.writeTextFileSync(`${directory}/over`, "");
+  await process.end();
+});
 
 runTest("as process 1, keva run passes on signals and reaps zombies", [
   program("PID namespaces", "unshare", ...UNSHARE, "true"),
@@ -234,6 +217,8 @@ runTest("as process 1, keva run loses no SIGHUP that soon follows another", [
   for (const count of [1, 2, 3]) {
     Deno.kill(childrenOf(process.pid)[0]!, "SIGHUP");
     await process.line(new RegExp(`reload ${count}`));
+    // Within 100 ms, a signal counts as the launcher's copy of the one before.
+    await pause(150);
   }
 });
 
@@ -313,184 +298,99 @@ runTest("keva lock sends one SIGTERM to a program whose wrapper ends first", [],
   assert.deepEqual(process.text.match(/got \w+/g), ["got TERM"]);
 });
 
-for (const [grace, code] of [["600", 137], ["0.5", 143]] as const) {
-  runTest(`a script keeps its cleanup, and its background job for ${grace} s`, [], async (t) => {
-    const script = `sleep 600 & trap 'sleep 2; echo cleanup $?; ${
-      code === 137 ? "kill -KILL $!;" : ""
-    } wait $!; echo job $?; exit' TERM; sleep 0.2; echo start; wait`;
-    const process = t.keva([
-      "run",
-      "a/",
-      "--grace",
-      grace,
-      "--",
-      "sh",
-      "-c",
-      `exec < /dev/null; ${script}`,
-    ]);
-    await process.line(/start/);
-    process.signal("SIGTERM");
-    await process.end();
-    assert.deepEqual(process.text.match(/(cleanup|job) \d+/g), ["cleanup 0", `job ${code}`]);
-  });
-}
-
-const SERVER = `process.once("SIGTERM", () => setTimeout(() => {
-  console.log("stopped", process.env.A);
-  process.exit();
-}, 300));
-console.error("start", process.env.A);
-setTimeout(() => {}, 600_000);`;
-
-/** The shell, its trap for SIGTERM ("-" is none), and what follows the server's command. */
-const SCRIPTS = [
-  ["sh", ":", ""],
-  ["sh", ":", "& sleep 600"],
-  ["sh", ":", "& wait; eval wait"],
-  ["sh", "kill $!; sleep 0.1", "& wait"],
-  ["sh", "exit", "& wait"],
-  ["sh", "-", "| cat | cat"],
-  ["bash", ":", "< /dev/null"],
-  ["bash", ":", "| cat"],
-  ["bash", "-", "& trap 'kill $!; sleep 0.1' EXIT; wait"],
-  ["bash", "-", "> >(while read line; do sleep 0.4; echo $line; done)"],
-  ["sh", "sleep 3.8; exit", "& wait"],
-] as const;
-
-for (const [shell, trap, rest] of SCRIPTS) {
-  runTest(`a server stops gracefully in a script: ${shell}, trap ${trap}, ${rest}`, [
-    program(shell, shell, "-c", ":"),
-  ], async (t) => {
-    const script = [
-      shell,
-      "-c",
-      `exec < /dev/null; trap '${trap}' TERM; node -e "$0" ${rest}; :`,
-      SERVER,
-    ];
-    const process = t.keva(["run", "a/", "--restart", "--grace", "4", "--", ...script]);
-    await process.line(/start 1/);
-    await t.client.put("a/A", "2");
-    await process.line(/start 2/);
-    await process.line(/stopped 1/);
-    process.signal("SIGTERM");
-    await process.line(/stopped 2/);
-  });
-}
-
-for (const rest of ["", "& wait"]) {
-  runTest(`a trap that only cleans up does not delay SIGTERM: server ${rest}`, [
-    program("bash", "bash", "-c", ":"),
-  ], async (t, directory) => {
-    const script = `# Nothing here would stop it.\ntrap 'echo cleanup' EXIT\n` +
-      `echo 'Press Ctrl-C to stop'\nnode -e "$1" -- --shutdown-timeout ${rest}\n`;
-    Deno.writeTextFileSync(`${directory}/main.sh`, script);
-    const command = ["bash", "main.sh", SERVER];
-    const process = t.keva(["run", "a/", "--restart", "--grace", "3600", "--", ...command]);
-    await process.line(/start 1/);
-    await t.client.put("a/A", "2");
-    await process.line(/start 2/);
-    process.signal("SIGTERM");
-    await process.end();
-    assert.deepEqual(process.text.match(/stopped \d/g), ["stopped 1", "stopped 2"]);
-    assert.doesNotMatch(process.text, /killed/);
-  });
-}
-
 /** It takes a moment to stop, and ends at once if it gets another signal meanwhile. */
-const DRAINER = `let isStopping = false;
+const SERVER = `let isStopping = false;
 for (const name of ["SIGINT", "SIGTERM"]) process.on(name, () => {
   if (isStopping) process.exit(console.log("forced"));
   isStopping = true;
-  setTimeout(() => process.exit(console.log("stopped")), 1_500);
+  setTimeout(() => process.exit(console.log("stopped", process.env.A)), 300);
 });
 console.log("start", process.env.A);
 setTimeout(() => {}, 600_000);`;
-const NESTED = `bash -c 'node drainer.js; :' & wait`;
-const FORWARDING = `serve() { node drainer.js & p=$!; trap 'kill $p' TERM; wait; }`;
 
-for (
-  const [name, script, ending] of [
-    ["Ctrl-C ends the script first", "node drainer.js & wait", "SIGINT"],
-    [
-      "the script ends by itself",
-      `trap 'kill $(jobs -p)' EXIT; node drainer.js & sleep 3; ${WAIT}`,
-      null,
-    ],
-    ["a trap signals the group", `trap 'trap "" TERM; kill 0' EXIT; ${NESTED}`, "SIGTERM"],
-    [
-      "a sourced function forwards",
-      ". ./lib.sh; trap pass TERM; node drainer.js & wait",
-      "SIGTERM",
-    ],
-    [
-      "a sourced function cleans up",
-      ". ./lib.sh; trap pass EXIT; node drainer.js & wait",
-      "SIGTERM",
-    ],
-    ["a script without a trap stops it", `node drainer.js & sleep 3; ${WAIT}; kill $!`, null],
-    ["a subshell forwards", `${FORWARDING}; serve & trap 'kill $!' TERM; wait`, "SIGTERM"],
-  ] as const
-) {
-  runTest(`a server gets only one signal if ${name}`, [
-    program("bash", "bash", "-c", ":"),
-  ], async (t, directory) => {
-    const files = { "drainer.js": DRAINER, "lib.sh": "pass() { kill $!; }", "main.sh": script };
-    for (const [file, text] of Object.entries(files)) {
-      Deno.writeTextFileSync(`${directory}/${file}`, text);
-    }
-    const process = t.keva(["run", "a/", "--grace", "3600", "--", "bash", "main.sh", "-c", "x"]);
-    await process.line(/start/);
-    if (ending === null) Deno.writeTextFileSync(`${directory}/over`, "");
-    else process.signal(ending);
-    await process.end();
-    assert.deepEqual(process.text.match(/stopped|forced/g), ["stopped"]);
-  });
+function writeServer(directory: string): void {
+  Deno.writeTextFileSync(`${directory}/server.js`, SERVER);
+  Deno.writeTextFileSync(`${directory}/package.json`, '{"scripts": {"start": "node server.js"}}');
+  Deno.writeTextFileSync(`${directory}/.npmrc`, "update-notifier=false\nlogs-max=0\n");
+  Deno.mkdirSync(`${directory}/one-stop-shop`);
 }
 
+// With a grace period of an hour, the test ends only if the server's SIGTERM does not wait for it.
 for (
-  const [who, script] of [
-    ["a script", "node server.js & trap 'kill $!' TERM; wait"],
-    ["a parent below a wrapper", `bash -c "node server.js & trap 'kill \\$!; wait' TERM; wait"; :`],
+  const [grace, script] of [
+    ["3600", "exec npm start"],
+    ["3600", "node server.js; :"],
+    ["3600", "sh -c 'node server.js; :'; :"],
+    ["3600", "trap 'echo cleanup' EXIT; cd one-stop-shop; node ../server.js & wait"],
+    ["3600", "trap 'kill $!; wait' TERM; node server.js & wait"],
+    ["4", "trap 'echo cleanup' TERM; node server.js; :"],
   ] as const
 ) {
-  runTest(`a server that ${who} has signalled has all of --grace, then a warning`, [
-    program("bash", "bash", "-c", ":"),
+  runTest(`a server gets one SIGTERM and finishes, at a restart and a stop: ${script}`, [
+    BASH,
+    program("npm", "npm", "--version"),
   ], async (t, directory) => {
-    const server = `let at; process.on("SIGTERM", () => {
-    if (at !== undefined) process.exit(console.log("again after", Math.round(performance.now() - at)));
-    at = performance.now();
-  }); console.log("start"); setTimeout(() => {}, 600_000);`;
-    Deno.writeTextFileSync(`${directory}/server.js`, server);
-    const process = t.keva(["run", "a/", "--grace", "6", "--", "bash", "-c", script]);
-    await process.line(/start/);
+    writeServer(directory);
+    const command = ["bash", "-c", script];
+    const process = t.keva(["run", "a/", "--restart", "--grace", grace, "--", ...command]);
+    await process.line(/start 1/);
+    await t.client.put("a/A", "2");
+    await process.line(/start 2/);
     process.signal("SIGTERM");
-    const [, ms] = await process.line(/again after (\d+)/);
-    assert.ok(Number(ms) > 4_000, `${ms} ms`);
-    await process.line(/sending SIGTERM to node .* raise --grace/);
+    await process.end();
+    assert.deepEqual(
+      process.text.match(/(start|stopped) \d|forced|killed/g),
+      ["start 1", "stopped 1", "start 2", "stopped 2"],
+    );
+    assert.equal(/sending SIGTERM to node .* raise --grace/.test(process.text), grace === "4");
   });
 }
 
-runTest("a background job that ignores Ctrl-C gets SIGTERM at once", [], async (t) => {
-  const script = "sh -c 'echo start; exec sleep 600' & wait";
-  const process = t.keva(["run", "a/", "--grace", "3600", "--", "sh", "-c", script]);
-  await process.line(/start/);
-  process.signal("SIGINT");
-  await process.end();
+runTest("Ctrl-C reaches the server of npm start once", [
+  SCRIPT,
+  BASH,
+  program("npm", "npm", "--version"),
+], async (t, directory) => {
+  writeServer(directory);
+  Deno.writeTextFileSync(`${directory}/keys`, "");
+  const process = t.under("bash", (words) => {
+    // The shell stays, because `script` can lose the last output of a command that has ended.
+    const line = `trap : INT; ${words.join(" ")} -- npm start; echo ended; read _`;
+    return ["-c", `exec script -qfc '${line}' /dev/null < <(tail -f --pid $$ keys)`];
+  });
+  await process.line(/start 1/);
+  Deno.writeTextFileSync(`${directory}/keys`, "\x03");
+  await process.line(/ended/);
+  assert.deepEqual(process.text.match(/stopped|forced/g), ["stopped"]);
 });
 
-runTest("in a terminal, a script that signals its group is restarted", [
-  SCRIPT,
-], async (t, directory) => {
-  Deno.writeTextFileSync(`${directory}/drainer.js`, DRAINER);
-  const script = `trap 'trap "" TERM; kill 0' EXIT; node drainer.js & wait`;
-  Deno.writeTextFileSync(`${directory}/main.sh`, script);
-  const process = t.under("bash", (words) => {
-    const command = `exec ${words.join(" ")} --restart -- bash main.sh`;
-    return ["-c", `exec script -qfc '${command}' /dev/null < <(tail -f --pid $$ /dev/null)`];
-  });
+runTest(
+  "at a stop, the program outlasts --grace, and so does a child that it starts later",
+  [],
+  async (
+    t,
+  ) => {
+    // The first child ends only by the signal that comes after --grace.
+    const script = `trap 'wait $!; sleep 1; echo cleanup $?' TERM; sleep 600 & echo start; wait`;
+    const process = t.keva(["run", "a/", "--grace", "0.2", "--", "sh", "-c", script]);
+    await process.line(/start/);
+    process.signal("SIGTERM");
+    assert.equal((await process.line(/cleanup (\d+)/))[1], "0");
+  },
+);
+
+runTest("a restart ends a program that keeps starting processes", [], async (t) => {
+  const script =
+    "trap '' TERM; echo start $A; while [ ! -e over ]; do (sleep 0.2 &); sleep 0.05; done";
+  const process = t.keva(["run", "a/", "--restart", "--grace", "0.5", "--", "sh", "-c", script]);
   await process.line(/start 1/);
   await t.client.put("a/A", "2");
   await process.line(/start 2/);
+});
+
+runTest("what a program leaves behind at its own end gets SIGTERM", [], async (t) => {
+  const process = t.keva(["run", "a/", "--grace", "3600", "--", "sh", "-c", "sleep 600 & exit 3"]);
+  assert.equal((await process.end()).code, 3);
 });
 
 runTest("keva run names each process that it has to kill", [], async (t) => {
@@ -508,48 +408,6 @@ runTest("keva run names each process that it has to kill", [], async (t) => {
     ),
   );
 });
-
-runTest("a script keeps its logger until its cleanup is over", [
-  program("bash", "bash", "-c", ":"),
-], async (t) => {
-  const script = `exec > >(cat); trap 'sleep 1; echo cleanup' TERM; node -e "$0"; :`;
-  const process = t.keva(["run", "a/", "--grace", "2", "--", "bash", "-c", script, SERVER]);
-  await process.line(/start/);
-  process.signal("SIGTERM");
-  await process.line(/cleanup/);
-});
-
-runTest("a parent under a wrapper stops its worker by itself", [], async (t) => {
-  const parent = `trap 'sleep 0.1; kill $!; wait' TERM; node -e "$0" & wait`;
-  const script = ["sh", "-c", 'sh -c "$0" "$1"; :', parent, SERVER];
-  const process = t.keva(["run", "a/", "--grace", "600", "--", ...script]);
-  await process.line(/start/);
-  process.signal("SIGTERM");
-  await process.line(/stopped/);
-});
-
-const WAITING_WRAPPER = `process.on("SIGTERM", () => {});
-  child_process.spawn("node", ["-e", process.argv[1]], { stdio: "inherit" });`;
-
-for (
-  const [grace, script] of [["3600", 'echo | node -e "$0"'], [
-    "3600",
-    'node -e "$0" < <(sleep 600)',
-  ], ["4", 'node -e "$1" "$0"']] as const
-) {
-  runTest(
-    `SIGTERM reaches the server of ${script}`,
-    [program("bash", "bash", "-c", ":")],
-    async (t) => {
-      const command = ["bash", "-c", `${script}; :`, SERVER, WAITING_WRAPPER];
-      const process = t.keva(["run", "a/", "--grace", grace, "--", ...command]);
-      await process.line(/start/);
-      process.signal("SIGTERM");
-      await process.line(/stopped/);
-      await process.end();
-    },
-  );
-}
 
 runTest("the guard of a program wakes only a few times a second", [], async (t) => {
   const process = t.keva(["run", "a/", "--", "sh", "-c", REPORTER]);

@@ -61,12 +61,15 @@ clusterTest("a keva in a program inherits the flags", { nodes: 1 }, async ({ clu
   assert.deepEqual([/does not hand on/.test(asText), asText.includes(token)], [true, false]);
 });
 
-clusterTest("keva lock lets a script's last filter finish", { nodes: 1 }, async ({ cluster }) => {
+clusterTest("a script's last filter may finish", { nodes: 1 }, async ({ cluster }) => {
   await cluster.start();
   await using t = setting(cluster);
-  const script = "echo all | tee >(sleep 0.05; cat > copy) > /dev/null";
-  assert.equal((await t.keva(["lock", "one", "--", "bash", "-c", script]).end()).code, 0);
-  assert.equal(Deno.readTextFileSync(`${cluster.directory}/copy`), "all\n");
+  await t.client.put("a/A", "1");
+  for (const [command, name] of [["lock", "one"], ["run", "a/"]] as const) {
+    const script = `echo all | tee >(sleep 0.05; cat > ${command}) > /dev/null`;
+    assert.equal((await t.keva([command, name, "--", "bash", "-c", script]).end()).code, 0);
+    assert.equal(Deno.readTextFileSync(`${cluster.directory}/${command}`), "all\n");
+  }
 });
 
 clusterTest("keva run --restart restarts once for a batch", { nodes: 1 }, async ({ cluster }) => {

@@ -36,9 +36,10 @@ variables that are set already, and later prefixes override earlier ones. COMMAN
 is not started. Variables that change what a program runs or trusts, such as PATH, LD_PRELOAD and
 NODE_OPTIONS, need --allow.
 
-Signals are passed on to COMMAND, unless it has got them too, and keva ends in the way that COMMAND
-does. Once it has started, it keeps running while the cluster cannot be reached. It is stopped if
-keva is killed, or if the cluster refuses the credentials that --restart or --register needs.
+Signals are passed on to COMMAND, except those that its terminal sends, such as Ctrl-C. When COMMAND
+has ended, or --grace after its SIGTERM, its other processes get SIGTERM. Keva ends in the way that
+COMMAND does. Once started, COMMAND keeps running while the cluster cannot be reached. It is stopped
+if keva is killed, or if the cluster refuses the credentials that --restart or --register needs.
 
 With --one-at-a-time, instances restart in turn. If one fails, the others keep their variables until
 it works again. The token must be allowed to read, watch and write under NAME/.
@@ -74,7 +75,7 @@ export function runCommand(context: Context) {
     )
     .option(
       "--grace <time>",
-      "the time between SIGTERM and SIGKILL at a restart, and for processes that outlive COMMAND; after it, the commands of a script get SIGTERM too",
+      "how long COMMAND has after SIGTERM before its other processes get that too, and the time until SIGKILL",
       parseSeconds,
       GRACE_SECONDS,
     )

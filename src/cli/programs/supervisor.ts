@@ -170,13 +170,6 @@ export class Supervisor {
   }
 
   #signalled(name: SignalName): void {
-    // A script that stops its process group for a restart does not mean to end this process.
-    const isOwn = name === "SIGTERM" && this.#run?.isStopping && this.#run.program.hasSent?.(name);
-    if (isOwn) void isOwn.then((is) => is || this.#handle(name));
-    else this.#handle(name);
-  }
-
-  #handle(name: SignalName): void {
     if (name === "SIGHUP" && this.#context.ignoresHangUp) return;
     const run = this.#run;
     // Without a terminal it asks for a reload, which the restart does anyway.

@@ -5,6 +5,7 @@
  */
 
 import {
+  type AsIfAlone,
   err,
   type GuardedProgram,
   ok,
@@ -21,28 +22,25 @@ import { commandToSpawnSelf, envBeforeLauncher } from "./launcher.ts";
 import { eachLine } from "./process.ts";
 import {
   Descendants,
-  hasLeftGroup,
   MARK_VARIABLE,
   newMark,
+  pause,
   ProcessTree,
+  sharesForeground,
 } from "./process_family.ts";
-import { kindOf, type ProcessKind, runsShell } from "./shell_scripts.ts";
-import { SignalWitness } from "./signal_witness.ts";
 import { ProgramChildren } from "./program_children.ts";
 
 const GUARD_ARGUMENT = "_guard";
-const POLL_MS = 20;
 /** Timers stand still while the machine is suspended, so the guard also looks at the clock. */
 const GUARD_POLL_MS = 200;
 const SEARCH_MS = 500;
-const LOOK_MS_MAX = 2_000;
 /**
  * The guard delays its SIGTERM by this share of the grace period, so that the parent can send it
  * first and the program does not get two.
  */
 const GUARD_DELAY_SHARE = 0.2;
 
-/** A terminal sends these to a whole process group. */
+/** A terminal sends these to all processes in its foreground. */
 const TERMINAL_SIGNALS: readonly SignalName[] = ["SIGINT", "SIGQUIT", "SIGWINCH"];
 
 /** How long the children of a program that has succeeded may go on before they get SIGTERM. */
@@ -74,23 +72,7 @@ export function createDeadlineProgramRunner(): PrepareProgram {
     if (!guard.ok) return guard;
     lastGuard = guard.value;
     const mark = asIfAlone?.sharesTerminal && hasTerminal() ? newMark() : undefined;
-    const [witness, groupWitness] = await Promise.all([
-      asIfAlone && SignalWitness.start(mark === undefined),
-      asIfAlone && mark === undefined ? SignalWitness.start(false) : undefined,
-    ]);
-    const [stopsChildren, onLateSignal] = [asIfAlone !== undefined, asIfAlone?.onLateSignal];
-    return ok(
-      new Program(guard.value, {
-        command,
-        graceMs,
-        mark,
-        env,
-        witness,
-        groupWitness,
-        stopsChildren,
-        onLateSignal,
-      }),
-    );
+    return ok(new Program(guard.value, { command, graceMs, mark, env, asIfAlone }));
   };
 }
 
@@ -171,12 +153,7 @@ type ProgramOptions = {
   /** Set if the program has no session of its own, by which its processes could be found. */
   readonly mark: string | undefined;
   readonly env: Variables;
-  /** Gets the signals that the program gets from others. */
-  readonly witness: SignalWitness | undefined;
-  /** Gets the signals to the group of this process, if the program is not in that group. */
-  readonly groupWitness: SignalWitness | undefined;
-  readonly stopsChildren: boolean;
-  readonly onLateSignal: ((name: string) => void) | undefined;
+  readonly asIfAlone: AsIfAlone | undefined;
 };
 
 class Program implements GuardedProgram {
@@ -190,18 +167,12 @@ class Program implements GuardedProgram {
   #deadline = new Countdown(0);
   #stopped: Promise<void> | undefined;
   #status: Deno.CommandStatus | undefined;
+  /** Set once a program that runs as if alone has got SIGTERM, or has ended. */
   #children: ProgramChildren | undefined;
-  #passing: Promise<unknown> | undefined;
-  /** What the main process was when it was last seen, as that cannot be asked after its end. */
-  #kind: ProcessKind = "script";
-  #looking: ReturnType<typeof setTimeout> | undefined;
-  /** When all its processes last got a signal that asks them to end. */
-  #interruptedAt = -Infinity;
   #endsWithParent = false;
   #isGuarded = true;
-  readonly #passedOn = new Set<SignalName>();
-  /** Which of its processes have got SIGTERM. */
-  #terminated: "main" | "all" | undefined;
+  /** Whether all its processes have got SIGTERM. */
+  #isTerminated = false;
 
   constructor(guard: Guard, options: ProgramOptions) {
     this.#options = options;
@@ -222,22 +193,11 @@ class Program implements GuardedProgram {
       const processes = this.#processes = processesOf(child.pid, this.#options);
       // A process that overwrites its variables can be found only while its parent runs.
       if (mark) this.#searching = setInterval(() => void processes.signal(0), SEARCH_MS);
-      if (this.#options.stopsChildren) this.#lookAtMain(POLL_MS);
       this.#tellGuard(false);
       return ok(child.status.then((status) => (this.#status = status).code));
     } catch (error) {
       return err(programFailureOf(error));
     }
-  }
-
-  /** A script may set its trap at any time, or replace itself by a program. */
-  #lookAtMain(afterMs: number): void {
-    this.#looking = setTimeout(() => {
-      const kind = kindOf(this.#pid as number, { endsByItself: true });
-      if (kind === undefined) return;
-      this.#kind = kind;
-      if (kind !== "program") this.#lookAtMain(Math.min(2 * afterMs, LOOK_MS_MAX));
-    }, afterMs);
   }
 
   setDeadline(afterMs: number): void {
@@ -247,7 +207,7 @@ class Program implements GuardedProgram {
   }
 
   async signal(name: SignalName | "SIGKILL"): Promise<readonly number[]> {
-    if (name === "SIGTERM") this.#terminated = "all";
+    if (name === "SIGTERM") this.#isTerminated = true;
     return (await this.#processes?.signal(name))?.refusedBy ?? [];
   }
 
@@ -256,74 +216,20 @@ class Program implements GuardedProgram {
   }
 
   passOn(name: SignalName): void {
-    this.#passing = this.#passOn(name);
+    const [pid, tree] = [this.#pid as number, this.#processes as ProcessTree];
+    const { mark, graceMs, asIfAlone } = this.#options;
+    // Many programs take a second signal as the order to end at once. A signal does not show who has
+    // sent it, so one that may have come from the terminal counts as delivered.
+    if (mark !== undefined && TERMINAL_SIGNALS.includes(name) && sharesForeground(pid)) return;
+    if (name === "SIGTERM" && asIfAlone) {
+      this.#children ??= new ProgramChildren(pid, { ...asIfAlone, tree, graceMs });
+    }
+    tryOrUndefined(() => this.#child?.kill(name)); // it may have ended, or belong to another user
   }
 
   endWithParent(): void {
     this.#endsWithParent = true;
     this.#tellGuard(true);
-  }
-
-  hasSent(name: SignalName): Promise<boolean> | false {
-    const { witness, mark } = this.#options;
-    if (mark === undefined || witness === undefined || this.#kind !== "stoppingScript") {
-      return false;
-    }
-    return this.#passing = witness.sees(name);
-  }
-
-  /** Gives a signal to the processes that would have got it if the program ran alone. */
-  async #passOn(name: SignalName): Promise<void> {
-    this.#passedOn.add(name);
-    const due = await this.#whoLacks(name);
-    if (due !== "main" && (name === "SIGINT" || name === "SIGQUIT")) {
-      this.#interruptedAt = performance.now();
-    }
-    if (name === "SIGTERM") this.#terminated ??= due === "nobody" ? "all" : "main";
-    if (due === "nobody") return;
-    const children = name === "SIGTERM" ? this.#beginGrace() : undefined;
-    if (due === "main") return void this.#signalMain(name);
-    const signalled = await this.#processes?.signalGroup(name);
-    children?.noteSignalled(signalled ?? []);
-  }
-
-  async #whoLacks(name: SignalName): Promise<"nobody" | "main" | "group"> {
-    const { witness, groupWitness, mark } = this.#options;
-    const sharesGroup = mark !== undefined && !hasLeftGroup(this.#pid as number);
-    if (witness === undefined) {
-      if (!TERMINAL_SIGNALS.includes(name)) return "main";
-      return sharesGroup ? "nobody" : "group";
-    }
-    const [hasGotIt, isForGroup] = mark !== undefined && !sharesGroup
-      ? [false, await witness.seesAnew(name)]
-      : await Promise.all([witness.sees(name), groupWitness?.seesAnew(name)]);
-    if (hasGotIt) return "nobody";
-    // A shell would wait for its command without passing the signal on, and so never stop.
-    const isForScript = TERMINAL_SIGNALS.includes(name) && runsShell(this.#pid as number);
-    return isForGroup || isForScript ? "group" : "main";
-  }
-
-  /** Call this before the main process gets SIGTERM. It has a grace period to stop its commands. */
-  #beginGrace(): ProgramChildren {
-    if (this.#children !== undefined) return this.#children;
-    const [tree, { graceMs }] = [this.#processes as ProcessTree, this.#options];
-    const kind = kindOf(this.#pid as number);
-    this.#kind = kind ?? this.#kind;
-    const children = new ProgramChildren(this.#pid as number, {
-      tree,
-      graceMs,
-      wasInterrupted: performance.now() < this.#interruptedAt + graceMs,
-      hasScriptEnded: kind === undefined && this.#kind === "stoppingScript",
-      onLateSignal: this.#options.onLateSignal,
-    });
-    clearInterval(this.#searching);
-    if (!this.#stopped) this.#searching = setInterval(() => void children.advance(), SEARCH_MS);
-    return this.#children = children;
-  }
-
-  /** False if the process has ended, or refuses the signal. */
-  #signalMain(name: SignalName): boolean {
-    return tryOrUndefined(() => (this.#child?.kill(name), true)) ?? false;
   }
 
   stop(): Promise<void> {
@@ -332,18 +238,13 @@ class Program implements GuardedProgram {
 
   async #stop(): Promise<void> {
     clearInterval(this.#searching);
-    clearTimeout(this.#looking);
     if (this.#processes !== undefined) {
-      if (this.#status?.success && !this.#options.stopsChildren) await this.#letChildrenFinish();
-      this.#deadline = new Countdown(Math.min(this.#deadline.leftMs, this.#options.graceMs));
-      this.#tellGuard(true);
-      if (this.#options.stopsChildren) await this.#stopInOrder();
-      const leftMs = () => this.#deadline.leftMs;
-      if (this.#terminated === "all") this.killed = await this.#processes.endWithin(leftMs);
-      else this.killed = await this.#processes.terminate(leftMs);
+      if (this.#status?.success && !this.#children) await this.#letChildrenFinish();
+      const { asIfAlone, graceMs } = this.#options;
+      this.killed = await (asIfAlone
+        ? this.#stopInOrder(this.#processes, graceMs)
+        : this.#stopAtOnce(this.#processes, graceMs));
     }
-    await this.#passing;
-    await Promise.all([this.#options.witness?.close(), this.#options.groupWitness?.close()]);
     this.#isGuarded = false;
     await this.#guard.release();
   }
@@ -352,46 +253,34 @@ class Program implements GuardedProgram {
   async #letChildrenFinish(): Promise<void> {
     const waiting = new Countdown(Math.min(this.#deadline.leftMs, FINISH_MS));
     while (waiting.leftMs > 0 && (await this.#processes?.signal(0))?.receivedBy.length) {
-      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+      await pause();
     }
   }
 
-  /** Sends SIGTERM to the main process, and then to the others as they become due. */
-  async #stopInOrder(): Promise<void> {
+  #stopAtOnce(processes: ProcessTree, graceMs: number): Promise<string[]> {
+    this.#deadline = new Countdown(Math.min(this.#deadline.leftMs, graceMs));
+    this.#tellGuard(true);
+    const leftMs = () => this.#deadline.leftMs;
+    return this.#isTerminated ? processes.endWithin(leftMs) : processes.terminate(leftMs);
+  }
+
+  async #stopInOrder(processes: ProcessTree, graceMs: number): Promise<string[]> {
+    // The stop may take two grace periods, and the guard steps in one before its deadline.
+    this.#deadline = new Countdown(3 * graceMs);
+    this.#tellGuard(true);
     // The search finds the latest children while their parent still runs.
-    await this.#processes?.signal(0);
-    // The signal that has ended the program may not have been handled here yet.
-    const ending = (["SIGTERM", "SIGINT"] as const).find((name) => name === this.endedBy);
-    if (ending && !this.#passedOn.has(ending)) this.passOn(ending);
-    await this.#passing;
-    if (this.#terminated === "all") return;
-    const children = this.#beginGrace();
-    if (this.#terminated === undefined) this.#signalMain("SIGTERM");
-    this.#terminated = "all";
-    // The margin lets the grace period of the children end first, despite the coarse wall clock.
-    let neededMs = this.#options.graceMs + POLL_MS;
-    while (true) {
-      if (neededMs > this.#deadline.leftMs) {
-        this.#deadline = new Countdown(neededMs);
-        this.#tellGuard(true);
-      }
-      // This is noted first, so that processes which become due at the deadline get their signal.
-      const isOver = this.#deadline.leftMs === 0;
-      const step = await children.advance();
-      neededMs = step.neededMs;
-      if (!step.isRunning || (isOver && neededMs === 0)) return;
-      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-    }
+    await processes.signal(0);
+    if (!this.#children) this.passOn("SIGTERM");
+    await this.#children?.untilEndedOrOverdue();
+    return await processes.endWithin(() => 0);
   }
 
   #tellGuard(isStopping: boolean): void {
     if (this.#pid === undefined || !this.#isGuarded) return;
-    const { stopsChildren, graceMs, mark } = this.#options;
-    // The commands of a script may need a second grace period.
-    const extraMs = stopsChildren ? graceMs : 0;
+    const { graceMs, mark } = this.#options;
     void this.#guard.tell({
       pid: this.#pid,
-      killAtWallMs: Date.now() + this.#deadline.leftMs + extraMs,
+      killAtWallMs: Date.now() + this.#deadline.leftMs,
       graceMs: this.#endsWithParent ? 0 : graceMs,
       isStopping: isStopping || this.#endsWithParent,
       mark,

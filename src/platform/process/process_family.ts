@@ -36,13 +36,6 @@ export class ProcessTree {
     return deliveryOf(results);
   }
 
-  /** Signals only the process group of the leader, and returns its members. */
-  async signalGroup(name: Deno.Signal): Promise<readonly number[]> {
-    const members = await membersOf(this.#leader);
-    send(-this.#leader, name);
-    return members.filter(({ isInGroup }) => isInGroup).map(({ pid }) => pid);
-  }
-
   /** Sends SIGTERM and waits for the end of all processes, with SIGKILL once `leftMs` returns 0. */
   async terminate(leftMs: () => number): Promise<string[]> {
     const [, killed] = await Promise.all([this.signal("SIGTERM"), this.endWithin(leftMs)]);
@@ -82,10 +75,15 @@ export function nameOf(pid: number): string {
   return name ? `${name} (pid ${pid})` : `pid ${pid}`;
 }
 
-/** Whether signals to the group of this process miss `pid`. Only Linux tells. */
-export function hasLeftGroup(pid: number): boolean {
-  const { group } = processInProc(String(pid));
-  return group !== 0 && group !== processInProc(String(Deno.pid)).group;
+/** 0 if it is unknown, as on other systems than Linux. */
+export function parentOf(pid: number): number {
+  return processInProc(String(pid)).parent;
+}
+
+/** Whether this process and `pid` are both in the terminal's foreground. True except on Linux. */
+export function sharesForeground(pid: number): boolean {
+  const { group, foreground } = processInProc(String(Deno.pid));
+  return group === foreground && group === processInProc(String(pid)).group;
 }
 
 /** The variable by which the processes of a program are found after their parent has ended. */
@@ -106,10 +104,6 @@ export class Descendants extends ProcessTree {
     super(root);
     this.#mark = mark;
     this.#known = new Set([root]);
-  }
-
-  override async signalGroup(name: Deno.Signal): Promise<readonly number[]> {
-    return (await this.signal(name)).receivedBy;
   }
 
   override async signal(name: Deno.Signal | 0): Promise<Delivery> {
@@ -158,11 +152,11 @@ async function membersOf(leader: number): Promise<Member[]> {
     .map((pid) => ({ pid, isInGroup: group.includes(pid), hasEnded: false }));
 }
 
-type Listed = Record<"pid" | "parent" | "group" | "session", number> & {
+type Listed = Record<"pid" | "parent" | "group" | "session" | "foreground", number> & {
   hasEnded: boolean;
 };
 
-export function processesInProc(): Listed[] {
+function processesInProc(): Listed[] {
   const names = tryOrUndefined(() => Array.from(Deno.readDirSync("/proc"), ({ name }) => name));
   return (names ?? []).filter((name) => /^\d+$/.test(name)).map(processInProc);
 }
@@ -172,9 +166,9 @@ function processInProc(name: string): Listed {
   const stat = tryOrUndefined(() => Deno.readTextFileSync(`/proc/${name}/stat`)) ?? "";
   // Parse after the last ")", because the program's name before it may contain anything.
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-  const [parent = 0, group = 0, session = 0] = fields.slice(1, 4).map(Number);
+  const [parent = 0, group = 0, session = 0, , foreground = 0] = fields.slice(1, 6).map(Number);
   const hasEnded = fields[0] === "Z" && Number(fields[17]) <= 1;
-  return { pid: Number(name), parent, group, session, hasEnded };
+  return { pid: Number(name), parent, group, session, foreground, hasEnded };
 }
 
 async function pgrep(flag: string, id: number): Promise<number[]> {
@@ -186,6 +180,6 @@ async function pgrep(flag: string, id: number): Promise<number[]> {
   }
 }
 
-function pause(): Promise<void> {
+export function pause(): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, POLL_MS));
 }
