@@ -320,10 +320,7 @@ export class KevaClient {
   ): AsyncGenerator<Listed & UntypedReaders, void, void>;
   /** The items and folders at one level, in the order of their keys. */
   list(options: FolderListOptions): AsyncGenerator<ListEntry & UntypedReaders, void, void>;
-  /**
-   * Items in the order of their keys. They are read page by page. Each page is a consistent
-   * snapshot. Without the option `revision`, later pages may contain later writes.
-   */
+  /** Items in the order of their keys. They are read page by page, all at one revision. */
   list(
     options?: ListOptions,
   ): AsyncGenerator<Listed & UntypedReaders, void, void>;

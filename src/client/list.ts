@@ -1,9 +1,9 @@
-/** Reads a list page by page. Without a revision, each page shows the newest state. */
+/** Reads a list page by page. All pages show the revision of the first one. */
 
-import { compareBytes, EMPTY, folderOf, latin1Bytes, prefixEnd } from "../base/mod.ts";
+import { latin1Bytes } from "../base/mod.ts";
 import { KevaError, notKevaError } from "./error.ts";
 import { bytesFromJsonField, pickLeaseOrExpiry } from "./json_fields.ts";
-import { bytesOf, bytesParameter, momentParameter, withParameters } from "./key_target.ts";
+import { bytesParameter, momentParameter, withParameters } from "./key_target.ts";
 import type {
   FolderListOptions,
   KeyReader,
@@ -18,77 +18,34 @@ export type ListPageFetcher = (target: string) => Promise<Record<string, unknown
 
 const LIST_ROUTE = "/v1/storage/keys";
 const PAGE_ITEMS_MAX = 1_000;
-/** The pages of {@link readAndGroupPage} are short, because one folder may fill them. */
-const GROUPED_ITEMS_MAX = 100;
-
-type PageRequest = Partial<FolderListOptions> & { readonly limit: number };
-
-type Page = {
-  readonly entries: readonly ListEntry[];
-  /** The `after` of the next page. Undefined on the last page. */
-  readonly next: Uint8Array | undefined;
-  readonly revision: number;
-};
 
 export async function* list(
   requestPage: ListPageFetcher,
   options: Partial<FolderListOptions>,
 ): AsyncGenerator<ListEntry & KeyReader & ValueReader, void, void> {
-  let read = readPage;
   let rest = options;
   for (let left = options.limit ?? Infinity; left > 0;) {
-    const request = { ...rest, limit: Math.min(left, options.pageItems ?? PAGE_ITEMS_MAX) };
-    const { entries, next, revision } = await read(requestPage, request).catch((error) => {
-      const isOlderNode = error instanceof KevaError && error.code === "parameterUnknown";
-      if (!isOlderNode || !options.delimiter?.length || read !== readPage) throw error;
-      read = readAndGroupPage;
-      return read(requestPage, request);
+    const limit = Math.min(left, options.pageItems ?? PAGE_ITEMS_MAX);
+    const page = await pageOf(requestPage, parametersOf({ ...rest, limit })).catch((error) => {
+      throw rest === options ? error : ofLaterPage(error, rest.revision as number);
     });
+    const { items, next64, revision, partial } = page;
+    if (partial === true) options.onPartial?.();
+    const entries = (items as readonly Record<string, unknown>[]).map(entryOf);
     yield* entries.map(readable);
-    if (next === undefined) return;
+    if (next64 === undefined) return;
     left -= entries.length;
-    rest = { ...rest, after: next, ...rest.revision !== undefined && { revision } };
+    const after = latin1Bytes(atob(String(next64).replaceAll("-", "+").replaceAll("_", "/")));
+    rest = { ...options, after, revision: Number(revision) };
   }
 }
 
-async function readPage(requestPage: ListPageFetcher, request: PageRequest): Promise<Page> {
-  const { items, next64, revision, partial } = await pageOf(requestPage, parametersOf(request));
-  if (partial === true) request.onPartial?.();
-  return {
-    entries: (items as readonly Record<string, unknown>[]).map(entryOf),
-    next: next64 === undefined
-      ? undefined
-      : latin1Bytes(atob(String(next64).replaceAll("-", "+").replaceAll("_", "/"))),
-    revision: Number(revision),
-  };
-}
-
-/** Reads a page with folders from a node of an older release, which lists only keys. */
-async function readAndGroupPage(requestPage: ListPageFetcher, request: PageRequest): Promise<Page> {
-  const { prefix = EMPTY, delimiter = EMPTY, start = EMPTY, after = EMPTY } = request;
-  const level = { prefix: bytesOf(prefix), delimiter: bytesOf(delimiter) };
-  const flat = {
-    ...request,
-    delimiter: undefined,
-    limit: Math.min(request.limit, GROUPED_ITEMS_MAX),
-  };
-  const passed = folderOf(bytesOf(after), level);
-  if (passed !== null && request.reverse) flat.after = passed;
-  else if (passed !== null) {
-    const beyond = prefixEnd(passed);
-    if (beyond === null) flat.end = passed;
-    else if (compareBytes(beyond, bytesOf(start)) > 0) flat.start = beyond;
-  }
-  const page = await readPage(requestPage, flat);
-  const entries: ListEntry[] = [];
-  for (const item of page.entries) {
-    const key = folderOf(item.key, level);
-    if (key === null) entries.push(item);
-    else if (compareBytes(key, entries.at(-1)?.key ?? EMPTY) !== 0) {
-      entries.push({ key, folder: true });
-    }
-  }
-  return { ...page, entries };
+/** The node's own words would puzzle a caller that has asked for no revision. */
+function ofLaterPage(cause: unknown, revision: number): unknown {
+  if (!(cause instanceof KevaError) || cause.code !== "revisionCompacted") return cause;
+  const message = `the list is incomplete, because its revision ${revision} has left the history`;
+  const next = "List the keys again; if this recurs, read faster or keep a longer history.";
+  return new KevaError({ ...cause, message, next, cause });
 }
 
 async function pageOf(
@@ -118,7 +75,7 @@ export async function revisionAt(
   );
 }
 
-/** The query parameters that `list` and `get` share. Unset ones are omitted for older nodes. */
+/** The query parameters that `list` and `get` share. */
 export function queryParametersForRead(
   { consistency, revision, versions }: Pick<ListOptions, "consistency" | "revision" | "versions">,
 ): Record<string, string> {
@@ -129,7 +86,7 @@ export function queryParametersForRead(
   };
 }
 
-function parametersOf(options: PageRequest): Record<string, string> {
+function parametersOf(options: Partial<FolderListOptions>): Record<string, string> {
   const { prefix, delimiter, start, end, after, reverse, values } = options;
   return {
     ...bytesParameter("prefix", prefix?.length === 0 ? undefined : prefix),

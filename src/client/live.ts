@@ -10,17 +10,13 @@ import { pause } from "./deadline.ts";
 import { invalidArgument, KevaError, refusePartial } from "./error.ts";
 import { frozen, snapshotOf } from "./live_snapshots.ts";
 import { checkSchema, isSameOutput, validate } from "./schema.ts";
-import {
-  type Batch,
-  type FollowingClient,
-  followTransactions,
-  type KeyChange,
-} from "./transactions.ts";
+import { type Batch, followTransactions, type KeyChange } from "./transactions.ts";
 import type { KeyCalls, Live, LiveOptions } from "./types.ts";
 import { settingOf } from "./values.ts";
+import type { WatchClient } from "./wake_ups.ts";
 import { typeNameOf } from "./key_target.ts";
 
-type Client = FollowingClient & KeyCalls;
+type Client = WatchClient & KeyCalls;
 type Options<T> = LiveOptions<T> & {
   readonly name: Uint8Array;
   readonly isKey: boolean;

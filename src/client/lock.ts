@@ -232,7 +232,7 @@ export async function holder(
 ): Promise<Holder | null> {
   let first: Listed | undefined;
   const prefix = prefixOf(name);
-  const queue = { prefix, values: true, versions: true, revision: "now" } as const;
+  const queue = { prefix, values: true, versions: true } as const;
   for await (
     const item of client.list({ ...options, ...queue, onPartial: refusePartial(prefix) })
   ) {

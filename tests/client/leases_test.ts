@@ -144,7 +144,7 @@ Deno.test("isHeld() is false after a sleep, before any timer has run", () =>
     assert.deepEqual([isHeld, kept.signal.reason.code], [false, "leaseLost"]);
   }));
 
-Deno.test("the pages of a list show one state only if it has a revision", () =>
+Deno.test("the pages of a list show one state", () =>
   withCluster(async (cluster) => {
     const keva = clientOf(cluster);
     const whileWriting = async (options: ListOptions): Promise<string> => {
@@ -159,7 +159,7 @@ Deno.test("the pages of a list show one state only if it has a revision", () =>
     await keva.put("a", "a");
     const created = await keva.put("b", "0");
     const revision = await keva.revision();
-    assert.equal(await whileWriting({}), "a1");
+    assert.equal(await whileWriting({}), "a0");
     assert.equal(await whileWriting({ revision: "now" }), "a2");
     assert.equal(await whileWriting({ revision }), "a0");
     assert.equal(textOf((await keva.get("b", { revision }))?.value), "0");
@@ -177,7 +177,7 @@ Deno.test("a stale list of one state continues at a node that lags behind", asyn
     page("b", {}),
   );
   const keva = new KevaClient({ endpoints: ["n1:2"], fetch, discover: false });
-  const items = await Array.fromAsync(keva.list({ revision: "now", consistency: "stale" }));
+  const items = await Array.fromAsync(keva.list({ consistency: "stale" }));
   assert.equal(items.length, 2);
   const sent = calls.map(({ url }) => new URL(url).searchParams)
     .map((query) => `${query.get("revision")} ${query.get("consistency")}`);

@@ -29,8 +29,8 @@ Deno.test("KevaClient.list() requests page after page until the last", async () 
   assert.deepEqual(await keysOf(keva, { prefix: "a/", after: "a/0" }), ["a/1", "a/2", "a/ä"]);
   assert.deepEqual(targets(), [
     "/v1/storage/keys?prefix=a%2F&after=a%2F0&limit=1000",
-    "/v1/storage/keys?prefix=a%2F&after64=YS8y&limit=1000",
-    "/v1/storage/keys?prefix=a%2F&after64=YS85&limit=1000",
+    "/v1/storage/keys?prefix=a%2F&after64=YS8y&revision=9&limit=1000",
+    "/v1/storage/keys?prefix=a%2F&after64=YS85&revision=9&limit=1000",
   ]);
 });
 
@@ -39,7 +39,7 @@ Deno.test("KevaClient.list() requests no more items than the limit, and no page 
   assert.deepEqual(await keysOf(limited.keva, { limit: 3, pageItems: 2 }), ["a", "b", "c"]);
   assert.deepEqual(limited.targets(), [
     "/v1/storage/keys?limit=2",
-    "/v1/storage/keys?after64=Yg&limit=1",
+    "/v1/storage/keys?after64=Yg&revision=9&limit=1",
   ]);
   const left = client(page(["a", "b"], "Yg"));
   for await (const { key } of left.keva.list()) {
@@ -47,6 +47,15 @@ Deno.test("KevaClient.list() requests no more items than the limit, and no page 
     break;
   }
   assert.equal(left.calls.length, 1);
+});
+
+Deno.test("KevaClient.list() fails if its revision leaves the history", async () => {
+  const { keva, calls } = client(page(["a"], "YQ"), problem(410, { code: "revisionCompacted" }));
+  await assert.rejects(keysOf(keva, {}), {
+    code: "revisionCompacted",
+    message: /the list is incomplete, because its revision 9/,
+  });
+  assert.equal(calls.length, 2);
 });
 
 Deno.test("KevaClient.list() returns binary keys, and values if the options say so", async () => {

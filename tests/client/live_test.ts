@@ -57,29 +57,23 @@ Deno.test("a live object nests names, keeps types, and leaves out locks", () =>
     assert.deepEqual((await keva.live({ key: "s/db/hosts" })).value, [1, null]);
   }));
 
-for (const isOlder of [false, true]) {
-  Deno.test(`a live object changes once for each transaction${isOlder ? " of an older node" : ""}`, () =>
-    withLimits(
-      { watchChangesPerTurnMax: 3, watchProgressIntervalMs: 600_000 },
-      () =>
-        withCluster(async (cluster) => {
-          await using keva = watcher(cluster, (headers, send) => {
-            if (isOlder) headers.delete("keva-transactions");
-            return send();
-          });
-          if (!isOlder) keva.history = () => assert.fail();
-          const seen: string[] = [];
-          await keva.live("s/", { onChange: (value) => seen.push(Object.values(value).join("")) });
-          await Promise.all([..."01234"].map((digit) =>
-            keva.txn({
-              then: [..."abcdefgh"].flatMap((name) => [put(`s/${name}`, digit), put(name, "")]),
-            })
-          ));
-          await until("all changes", () => seen.length >= 5);
-          assert.deepEqual(seen.sort(), [..."01234"].map((digit) => digit.repeat(8)));
-        }),
-    ));
-}
+Deno.test("a live object changes once for each transaction", () =>
+  withLimits(
+    { watchChangesPerTurnMax: 3, watchProgressIntervalMs: 600_000 },
+    () =>
+      withCluster(async (cluster) => {
+        await using keva = clientOf(cluster);
+        const seen: string[] = [];
+        await keva.live("s/", { onChange: (value) => seen.push(Object.values(value).join("")) });
+        await Promise.all([..."01234"].map((digit) =>
+          keva.txn({
+            then: [..."abcdefgh"].flatMap((name) => [put(`s/${name}`, digit), put(name, "")]),
+          })
+        ));
+        await until("all changes", () => seen.length >= 5);
+        assert.deepEqual(seen.sort(), [..."01234"].map((digit) => digit.repeat(8)));
+      }),
+  ));
 
 Deno.test("a live object keeps its last good value, and outlasts its callbacks", () =>
   withCluster(async (cluster) => {

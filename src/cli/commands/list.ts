@@ -29,15 +29,14 @@ const EPILOGUE = `
 Each line is a key, and with --values a space and its value.
 ${ITEM_LINES_HELP}
 
-The list is read page by page, so later pages may contain writes that happened after the command
-was started. With --revision, all pages show one state.
+A list shows one revision, however long it is and whatever is written meanwhile.
 
 Examples:
   keva list
   keva list app/ --delimiter /
   keva list users/ --values
   keva list logs/ --reverse --limit 10
-  keva list users/ --revision now
+  keva list users/ --revision 10m
   keva list --start a --end n --json | jq .bytes`;
 
 export function listCommand(context: Context) {

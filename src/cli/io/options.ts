@@ -234,7 +234,7 @@ export function momentOption<const Flag extends string>(context: Zoned, flag: Fl
 export function pastRevisionOption(context: Zoned) {
   return new Option(
     "--revision <moment>",
-    "read the state of a revision, a time, or an age such as 10m; now: one state for all items",
+    "read the state of a revision, a time, or an age such as 10m (default: now)",
   ).argParser((text) => text.toLowerCase() === "now" ? "now" as const : momentOf(context, text));
 }
 
