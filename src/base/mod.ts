@@ -61,6 +61,7 @@ export {
   revertActionOf,
 } from "./reverts.ts";
 export { asFolder, NAME_DEPTH_MAX, NameTree } from "./name_tree.ts";
+export { isRunRecord, RUN_RECORDS } from "./run_records.ts";
 export { jsonFault } from "./json_fault.ts";
 export * from "./kept_type.ts";
 export * from "./line_value.ts";

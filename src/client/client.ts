@@ -3,6 +3,7 @@
 import { isJsonType, typedJson, utf8 } from "../base/mod.ts";
 import { BackgroundChecks } from "./background_checks.ts";
 import { openBackup } from "./backup.ts";
+import { warnOnConsole } from "./callbacks.ts";
 import { ClearTextRule } from "./clear_text.ts";
 import { type CredentialFiles, credentialsInFiles } from "./credential_files.ts";
 import { type CredentialSource, CredentialStore } from "./credentials.ts";
@@ -20,6 +21,7 @@ import { bytesOf, bytesParameter, isBinary, keyTarget, withParameters } from "./
 import { list, type ListPageFetcher, queryParametersForRead, revisionAt } from "./list.ts";
 import { acquireLock, holder, watchHolder } from "./lock.ts";
 import { EndpointSelector } from "./node_order.ts";
+import { Period } from "./period.ts";
 import { revert } from "./revert.ts";
 import { awaitRemoval } from "./removal.ts";
 import {
@@ -78,6 +80,7 @@ import type {
   MemberUpdate,
   Moment,
   NewToken,
+  OnceResult,
   OpenInvitation,
   OwnPermissions,
   PastChange,
@@ -584,6 +587,28 @@ export class KevaClient {
   ): Promise<T> {
     checkFunction(work, "withLock");
     return await runLocked(await this.lock(name, options), work, options.signal);
+  }
+
+  /**
+   * Like {@link withLock} for a job that several machines start every `periodMs`. It skips `work` if
+   * a run has succeeded in this period. A run that throws, or is told to stop, does not count.
+   */
+  async oncePerPeriod<T>(
+    name: Bytes,
+    work: (held: HeldLock) => T | PromiseLike<T>,
+    options: LockOptions & { readonly periodMs: number },
+  ): Promise<OnceResult<T>> {
+    checkFunction(work, "oncePerPeriod");
+    const { periodMs, ...rest } = checked(options, known.ONCE);
+    const period = new Period(this, bytesOf(name), periodMs);
+    return await this.withLock(name, async (held) => {
+      if (await period.hasRun(held.lock)) return { ran: false };
+      const value = await work(held);
+      if (!held.signal.aborted) {
+        await period.record(held.lock, (message) => warnOnConsole({ message }));
+      }
+      return { ran: true, value };
+    }, rest);
   }
 
   /** Waits until this caller leads. An election is a lock whose `value` says who holds it. */

@@ -1,13 +1,22 @@
 /**
  * Locks and elections, with the keys that etcd's clients use for them, so that Keva's and etcd's
  * clients exclude each other. Each contender stores `NAME/LEASE` with its lease. The keys under
- * `NAME/` are a queue in the order of their creation, and the first one holds the lock.
+ * `NAME/` are a queue in the order of their creation, and the first one holds the lock. Other data
+ * there would hold it forever, so a contender that finds some ahead of it fails.
  *
  * Invariant: only a linearizable list decides who is first. No key can be created before an
  * existing one, so the first stays first until its key is deleted.
  */
 
-import { bytesEqual, concat, printedKey, utf8 } from "../base/mod.ts";
+import {
+  bytesEqual,
+  concat,
+  isLockKey,
+  isRunRecord,
+  latin1Text,
+  printedKey,
+  utf8,
+} from "../base/mod.ts";
 import { Deadline, pause, TIMER_MS_MAX } from "./deadline.ts";
 import { KevaError, refusePartial } from "./error.ts";
 import { Interruption } from "./interruption.ts";
@@ -37,7 +46,7 @@ import {
 } from "./wake_ups.ts";
 
 /** The methods of `KevaClient` that locks use. */
-type Client = LeaseRenewer & WatchClient & {
+export type LockClient = LeaseRenewer & WatchClient & {
   get(key: Bytes, options: GetOptions): Promise<Item | null>;
   put(key: Bytes, value: Bytes, options: PutOptions): Promise<PutAnswer>;
   list(options: ListOptions): AsyncIterable<Listed>;
@@ -54,7 +63,7 @@ const READ_INTERVAL_MS_MAX = 5_000;
 
 /** Waits for the lock. A waiter whose lease or key is lost goes to the end of the queue. */
 export async function acquireLock(
-  client: Client,
+  client: LockClient,
   name: Uint8Array,
   given: LockOptions,
 ): Promise<Lock> {
@@ -101,12 +110,12 @@ export async function acquireLock(
 class Contender implements Lock {
   readonly key: Uint8Array;
   fencingToken = 0;
-  readonly #client: Client;
+  readonly #client: LockClient;
   readonly #prefix: Uint8Array;
   readonly #keeper: LeaseKeeper;
   #keyWatch: Promise<void> | undefined;
 
-  constructor(client: Client, prefix: Uint8Array, keeper: LeaseKeeper) {
+  constructor(client: LockClient, prefix: Uint8Array, keeper: LeaseKeeper) {
     this.#client = client;
     this.#prefix = prefix;
     this.#keeper = keeper;
@@ -166,7 +175,8 @@ class Contender implements Lock {
         else if (isLastRead) throw lockBusy(ahead);
         else if (!deadline.signal.aborted) {
           options.onWait?.(ahead);
-          const isThere = (item: Item | null) => item?.createdRevision === ahead.createdRevision;
+          const isThere = (item: Item | null) =>
+            item !== null && createdAt(item) === createdAt(ahead) && item.lease === ahead.lease;
           await this.#readWhile(isThere, { key: ahead.key, signal: waiting.signal });
         }
       }
@@ -184,22 +194,16 @@ class Contender implements Lock {
    * a release wakes one waiter.
    */
   async #ahead(options: CallOptions): Promise<Listed | null> {
-    let [ahead, isListed]: [Listed | null, boolean] = [null, false];
-    const [prefix, onPartial] = [this.#prefix, refusePartial(this.#prefix)];
-    const queue = this.#client.list({ ...options, prefix, onPartial, versions: true });
-    for await (const item of queue) {
-      if (bytesEqual(item.key, this.key)) isListed = this.#isOwn(item);
-      const created = createdAt(item);
-      if (created < this.fencingToken && (ahead === null || created > createdAt(ahead))) {
-        ahead = item;
-      }
-    }
-    if (!isListed) {
-      // Our key is deleted, or a node before 0.5.0 hides it. Then this read throws the reason.
-      await this.#client.get(this.key, options);
-      this.#keyLost();
-    }
-    return ahead;
+    const queue = await readQueue(this.#client, this.#prefix, {
+      ...options,
+      until: this.fencingToken,
+    });
+    const at = queue.findIndex((item) => bytesEqual(item.key, this.key) && this.#isOwn(item));
+    if (at === -1) this.#keyLost();
+    const ahead = queue.slice(0, Math.max(at, 0));
+    const data = ahead.find(isDataIn(queue));
+    if (data !== undefined) throw dataInQueue(data, this.#prefix);
+    return ahead.at(-1) ?? null;
   }
 
   async #readWhile(
@@ -226,24 +230,18 @@ class Contender implements Lock {
 }
 
 export async function holder(
-  client: Client,
+  client: LockClient,
   name: Uint8Array,
   options: CallOptions,
 ): Promise<Holder | null> {
-  let first: Listed | undefined;
-  const prefix = prefixOf(name);
-  const queue = { prefix, values: true, versions: true } as const;
-  for await (
-    const item of client.list({ ...options, ...queue, onPartial: refusePartial(prefix) })
-  ) {
-    if (first === undefined || createdAt(item) < createdAt(first)) first = item;
-  }
-  if (first === undefined) return null;
+  const queue = await readQueue(client, prefixOf(name), { ...options, values: true });
+  const [first] = queue;
+  if (first === undefined || isDataIn(queue)(first)) return null;
   return { key: first.key, value: first.value as Uint8Array, fencingToken: createdAt(first) };
 }
 
 export async function* watchHolder(
-  client: Client,
+  client: LockClient,
   name: Uint8Array,
   options: CallOptions & InterruptionOptions,
 ): AsyncGenerator<Holder | null, void, void> {
@@ -264,6 +262,38 @@ export async function* watchHolder(
   }
 }
 
+/**
+ * The keys under a lock's prefix, the oldest first. Those without a lease may be millions, so the
+ * result has only the oldest, and the read fails at one that was created before `until`.
+ */
+async function readQueue(
+  client: LockClient,
+  prefix: Uint8Array,
+  { until = 0, ...options }: ListOptions & { readonly until?: number },
+): Promise<Listed[]> {
+  const [queue, onPartial] = [[] as Listed[], refusePartial(prefix)];
+  let data: Listed | undefined;
+  for await (const item of client.list({ ...options, prefix, onPartial, versions: true })) {
+    if (item.lease !== undefined) {
+      if (!isRunRecord(item.key, item.lease)) queue.push(item);
+    } else if (createdAt(item) < until) throw dataInQueue(item, prefix);
+    else if (data === undefined || createdAt(item) < createdAt(data)) data = item;
+  }
+  return queue.concat(data ?? []).sort((a, b) => createdAt(a) - createdAt(b));
+}
+
+/** Tells the keys that do not go with any contender, because they are not on the lease of one. */
+function isDataIn(queue: readonly Listed[]): (item: Listed) => boolean {
+  const leases = new Set(queue.filter(isContender).map(({ lease }) => lease));
+  return ({ lease }) => !leases.has(lease);
+}
+
+/** The elections of the npm package etcd3 write the id of the lease in decimal. */
+function isContender({ key, lease }: Listed): boolean {
+  if (lease === undefined) return false;
+  return isLockKey(key, lease) || latin1Text(key).endsWith(`/${BigInt(`0x${lease}`)}`);
+}
+
 function isSame(a: Holder | null, b: Holder | null): boolean {
   if (a === null || b === null) return a === b;
   return a.fencingToken === b.fencingToken && bytesEqual(a.value, b.value);
@@ -275,7 +305,7 @@ function prefixOf(name: Uint8Array): Uint8Array {
   throw new KevaError({ code: "keyEmpty", effect: "none", message, next: "Give it a name." });
 }
 
-function createdAt({ createdRevision, revision }: Listed): number {
+function createdAt({ createdRevision, revision }: Item | Listed): number {
   return createdRevision ?? revision;
 }
 
@@ -283,10 +313,14 @@ function callOptions({ timeoutMs, signal }: CallOptions): CallOptions {
   return { ...timeoutMs !== undefined && { timeoutMs }, ...signal && { signal } };
 }
 
-function lockBusy({ key, lease }: Listed): KevaError {
-  const next = lease === undefined
-    ? "That key has no lease, so give the lock a name with no data under it."
-    : "Try again later.";
+function lockBusy({ key }: Listed): KevaError {
   const message = `the lock is taken: ${printedKey(key)} came first`;
-  return new KevaError({ code: "lockBusy", effect: "none", message, next });
+  return new KevaError({ code: "lockBusy", effect: "none", message, next: "Try again later." });
+}
+
+function dataInQueue({ key }: Listed, prefix: Uint8Array): KevaError {
+  const name = printedKey(prefix.subarray(0, -1));
+  const message = `${name} cannot be locked, because ${printedKey(key)} is other data in its queue`;
+  const next = "Give the lock a name that has no keys under it.";
+  return new KevaError({ code: "keyTaken", effect: "none", message, next });
 }

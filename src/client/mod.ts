@@ -14,5 +14,6 @@ export * from "./public.ts";
 export { ClearTextRule, isExposed } from "./clear_text.ts";
 export { requireOneOrigin } from "./one_origin.ts";
 export { isLockedOut } from "./error.ts";
+export { Period } from "./period.ts";
 export * from "./covered_keys.ts";
 export { HeldRevert, type ValueKeeper } from "./held_revert.ts";

@@ -100,6 +100,7 @@ export const ELECT = {
   ...names("noticeMs", "onRenewed", "onInterrupted", "ttlMs", "waitMs", "onWait"),
 };
 export const LOCK = { ...ELECT, ...names("value") };
+export const ONCE = { ...LOCK, ...names("periodMs") };
 export const TOKEN = { ...CALL, ...names("prefixes", "readOnly", "quotaBytes", "lifetimeMs") };
 export const INVITE = { ...CALL, ...names("roles", "ttlMs", "lifetimeMs") };
 export const POLICY = { ...CALL, ...names("keepAdmin") };

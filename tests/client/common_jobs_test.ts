@@ -287,11 +287,6 @@ test("a slow onChange does not leave its old value applied", async (keva) => {
   await until("it is repeated", () => applied.join() === "2,1,2");
 });
 
-test("a lock that is named like a folder of data says so", async (keva) => {
-  await keva.put("job/a", "");
-  await assert.rejects(keva.lock("job", { waitMs: 0 }), { next: /no lease/ });
-});
-
 test("overlapping changes of a registration leave the newest value that is not aborted", async (keva) => {
   await using me = await keva.register("a", "up", { ttlMs: 4_000 });
   const signal = AbortSignal.abort();

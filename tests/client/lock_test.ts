@@ -51,12 +51,13 @@ Deno.test("lock() is held by one caller at a time, in the order in which they ca
 Deno.test("the order is that of creation, whatever the keys are and when they were rewritten", () =>
   withCluster(async (cluster) => {
     const keva = clientOf(cluster);
-    await keva.put("job/zzz", "first");
+    const { id: lease } = await keva.grantLease(LONG.ttlMs, { id: "ffff" });
+    await keva.put("job/ffff", "first", { lease });
     const { lock } = await queued(keva);
     await keva.put("job/000", "later");
-    await keva.put("job/zzz", "rewritten");
+    await keva.put("job/ffff", "rewritten", { lease });
     assert.equal(textOf((await keva.holder("job"))?.value), "rewritten");
-    await keva.delete("job/zzz");
+    await keva.delete("job/ffff");
     await (await lock).release();
   }));
 
@@ -146,11 +147,8 @@ Deno.test("a waiter keeps its place while the cluster does not answer its reads"
 Deno.test("a caller that may not read the queue does not take the lock", () =>
   withCluster(async (cluster) => {
     const keva = clientOf(cluster, ({ method, url }, send) => {
-      if (method !== "GET") return send();
-      const isList = url.includes("/keys");
-      return Promise.resolve(
-        isList ? Response.json({ items: [] }) : problem(403, { code: "forbidden" }),
-      );
+      if (method !== "GET" || !url.includes("/keys")) return send();
+      return Promise.resolve(Response.json({ items: [], partial: true }));
     });
     await assert.rejects(keva.lock("job", LONG), { code: "forbidden" });
     assert.deepEqual(await clientOf(cluster).leases(), []);
@@ -186,4 +184,32 @@ Deno.test("lock() refuses an empty name, and times that leave no room for a rene
     for (const options of [{ ttlMs: 15 }, { ttlMs: NaN }, { noticeMs: 15_000 }]) {
       await assert.rejects(keva.lock("job", options), { code: "parameterInvalid" });
     }
+  }));
+
+Deno.test("lock() refuses to wait behind other data, with or without a lease", () =>
+  withCluster(async (cluster) => {
+    const keva = clientOf(cluster);
+    const { id } = await keva.grantLease(LONG.ttlMs);
+    for (const lifetime of [{}, LONG, { lease: id }]) {
+      await keva.put("job/state", "new", lifetime);
+      await assert.rejects(keva.lock("job", { ...LONG, onWait: () => assert.fail("it waits") }), {
+        code: "keyTaken",
+        message: "job cannot be locked, because job/state is other data in its queue",
+      });
+      assert.deepEqual([await queueOf(keva), await keva.holder("job")], [["job/state"], null]);
+    }
+  }));
+
+Deno.test("a waiter accepts data on the holder's lease, but not a holder that stays forever", () =>
+  withCluster(async (cluster) => {
+    const keva = clientOf(cluster);
+    const first = await keva.lock("job", LONG);
+    await keva.put("job/progress", "1", { lease: first.lease });
+    const second = await queued(keva);
+    await first.release();
+    const holder = await second.lock;
+    const refused = assert.rejects((await queued(keva)).lock, { code: "keyTaken" });
+    await keva.put(holder.key, "without its lease");
+    await refused;
+    await holder.release();
   }));

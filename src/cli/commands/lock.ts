@@ -6,15 +6,20 @@ import { parseKey } from "../io/key_argument.ts";
 import {
   LOCK_HOLDER_HELP,
   lockHolderCommand,
+  parseSecondOrMore,
   runWithLock,
   splitAtDoubleDash,
 } from "../programs/lock_holder.ts";
 
 const EPILOGUE = `${LOCK_HOLDER_HELP}
 
+With --once-per, start keva on each machine at about the same time, as with cron. One runs COMMAND,
+and the others wait and then exit with 0. If COMMAND fails or its machine dies, the next one tries.
+The next period's run may begin up to a quarter of the period early.
+
 Examples:
   keva lock migrations -- ./migrate.sh --all
-  keva lock nightly --wait 0 -- sh -c './report.sh "$KEVA_FENCING_TOKEN"'`;
+  keva lock nightly --once-per 24h -- sh -c './report.sh "$KEVA_FENCING_TOKEN"'`;
 
 export function lockCommand(context: Context) {
   return lockHolderCommand("lock")
@@ -25,11 +30,17 @@ export function lockCommand(context: Context) {
     )
     .usage("[options] <name> [-- command...]")
     .argument("<name>", "the name of the lock; all keys under NAME/ count as its queue")
+    .option(
+      "--once-per <time>",
+      "skip COMMAND if it has succeeded in this period, on any machine",
+      parseSecondOrMore,
+    )
     .allowExcessArguments()
     .addHelpText("after", EPILOGUE)
     .action(async (name, options, { args }) => {
       const { before, command } = splitAtDoubleDash(context, args);
       if (before.length > 1) throw usageError("write -- before the command");
+      if (options.oncePer && command.length === 0) throw usageError("--once-per needs a command");
       await runWithLock(context, { ...options, name: parseKey(name, {}), value: "", command });
     });
 }

@@ -18,6 +18,7 @@ import {
   type Listed,
   type Lock,
   type LockOptions,
+  Period,
 } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { QuietExit } from "../error.ts";
@@ -56,7 +57,7 @@ export function lockHolderCommand(name: string) {
     .option(
       "--ttl <time>",
       "others wait this long for a holder that has died",
-      ttlFrom,
+      parseSecondOrMore,
       TTL_SECONDS,
     )
     .option(
@@ -72,7 +73,7 @@ export function lockHolderCommand(name: string) {
     .addOption(timeoutOption());
 }
 
-function ttlFrom(text: string): number {
+export function parseSecondOrMore(text: string): number {
   const seconds = parseSeconds(text);
   if (seconds >= 1) return seconds;
   throw new InvalidArgumentError("It must be at least 1 second.");
@@ -97,10 +98,11 @@ export type RunWithLockOptions = ConnectOptions & {
   readonly value: string;
   /** The program and its arguments. If empty, the lock is held until a signal arrives. */
   readonly command: readonly string[];
-  /** `ttl`, `wait` and `grace` are in seconds. */
+  /** `ttl`, `wait`, `grace` and `oncePer` are in seconds. */
   readonly ttl: number;
   readonly wait?: number | undefined;
   readonly grace?: number | undefined;
+  readonly oncePer?: number | undefined;
 };
 
 export async function runWithLock(context: Context, options: RunWithLockOptions): Promise<void> {
@@ -130,6 +132,8 @@ class Holder {
   #lock: Lock | undefined;
   #isRunning = false;
   #hasWaited = false;
+  /** A program that was told to stop may exit with 0 although its work is not done. */
+  #wasToldToStop = false;
   /** The ids of the command's processes that still run after SIGKILL. */
   #survivors: readonly number[] = [];
 
@@ -141,16 +145,21 @@ class Holder {
   }
 
   async run(connection: LastingConnection): Promise<void> {
-    const { program } = this.#options;
+    const { program, name, oncePer } = this.#options;
+    const period = oncePer ? new Period(connection.client, name, oncePer * 1000) : undefined;
     const names = program ? Object.keys(SIGNALS) as SignalName[] : ENDING_SIGNALS;
     const stopListening = onSignals(this.#context, names, (name) => this.#signalled(name));
     try {
       const lock = this.#lock = await this.#acquire(connection);
       if (program === undefined) return await this.#holdUntilSignal(lock);
+      if (await period?.hasRun(lock)) {
+        return this.#tellTerminal(`${printedKey(name)} has already run in this period`);
+      }
       const exitCode = await this.#runProgram(lock, program);
       const end = await this.#endProgram(connection.client, program);
       if (exitCode === null) throw lost(lock, `; the command ${end}`);
       if (exitCode !== 0) throw new QuietExit(exitCode);
+      if (!this.#wasToldToStop) await period?.record(lock, (text) => warn(this.#context, text));
     } finally {
       // The program is stopped before the release, so that it never runs beside the next holder.
       await program?.stop();
@@ -160,6 +169,7 @@ class Holder {
   }
 
   #signalled(name: SignalName): void {
+    this.#wasToldToStop ||= this.#isRunning && (name === "SIGINT" || name === "SIGTERM");
     if (this.#isRunning) return void this.#passOn(name);
     if (name === "SIGWINCH" || name === "SIGUSR1" || name === "SIGUSR2") return;
     if (this.#interruption.signal.aborted) this.#context.exit(EXIT_SIGNALLED + SIGNALS[name]);
@@ -197,17 +207,14 @@ class Holder {
     }
   }
 
-  /** Prints the key ahead in the lock's queue; normally only on a terminal, as cron mails it. */
-  #reportWait({ key, lease }: Listed): void {
-    const { stderr } = this.#context;
-    if (lease === undefined) {
-      const advice =
-        "it has no lease, so it is probably other data; choose another name for the lock";
-      stderr.write(`keva: waiting behind ${printedKey(key)}; ${advice}\n`);
-    } else if (stderr.isTerminal && !this.#hasWaited) {
-      stderr.write(`keva: waiting behind ${printedKey(key)}\n`);
-    }
+  #reportWait({ key }: Listed): void {
+    if (!this.#hasWaited) this.#tellTerminal(`waiting behind ${printedKey(key)}`);
     this.#hasWaited = true;
+  }
+
+  /** For what is no problem, because cron mails all output. */
+  #tellTerminal(text: string): void {
+    if (this.#context.stderr.isTerminal) this.#context.stderr.write(`keva: ${text}\n`);
   }
 
   async #holdUntilSignal(lock: Lock): Promise<void> {

@@ -8,9 +8,9 @@
  * - of several waiting calls with one lease, only the latest removes the key.
  */
 
-import { err, ok } from "../../base/mod.ts";
+import { err, isRunRecord, ok, printedKey } from "../../base/mod.ts";
 import type { Revision } from "../../kv/mod.ts";
-import { type Answer, refusal } from "../errors.ts";
+import { type Answer, refusal, type ServiceError } from "../errors.ts";
 import type { KeyWatch } from "../watch/key_watch.ts";
 import {
   createdOf,
@@ -37,7 +37,7 @@ export class Contender {
   revision: Revision = 0;
   readonly #queue: Queue;
   /** The key directly before this one; null if this one is first. */
-  #before: QueuedKey | null = null;
+  #before: QueuedKey & { readonly isLeased: boolean } | null = null;
   /** The revision at which this call has last written the key. */
   #writtenAt: Revision;
   #watch: KeyWatch | undefined;
@@ -54,8 +54,8 @@ export class Contender {
   }
 
   /** Reads which key is before this one. Fails if this one has gone. */
-  async look(): Answer<void> {
-    const created = [0, this.place.created - 1] as const;
+  async look(below: Revision = this.place.created): Answer<void> {
+    const created = [0, below - 1] as const;
     const last = { sortBy: "created", descending: true, returns: "keys", created } as const;
     const step = ifStep([isAt(this.place)], [rangeStep(this.#queue.range, last)]);
     const read = await this.#queue.run(step);
@@ -63,7 +63,11 @@ export class Contender {
     const { revision, result } = read.value;
     if (!isBranch(result) || !result.succeeded) return err(PLACE_LOST);
     const [before] = itemsOf(result.results[0]);
-    this.#before = before ? { key: before.key, created: createdOf(before.item) } : null;
+    const lease = before?.item.lease;
+    if (before && isRunRecord(before.key, lease)) return await this.look(createdOf(before.item));
+    this.#before = before
+      ? { key: before.key, created: createdOf(before.item), isLeased: lease !== undefined }
+      : null;
     this.revision = revision;
     return ok();
   }
@@ -82,7 +86,9 @@ export class Contender {
   /** Waits until this key is first. If that fails or `end` is called, it leaves the queue. */
   async untilFirst(): Answer<void> {
     while (this.#before !== null) {
-      const waited = await this.#untilOneIsGone([this.place, this.#before]);
+      const waited = this.#before.isLeased
+        ? await this.#untilOneIsGone([this.place, this.#before])
+        : err(dataInQueue(this.#before));
       const looked = waited.ok && !this.#isEnded ? await this.look() : waited;
       if (looked.ok && !this.#isEnded) continue;
       const error = looked.ok ? INTERRUPTED : looked.error;
@@ -120,6 +126,13 @@ export class Contender {
       if (isOver || !(await this.look()).ok) return;
     }
   }
+}
+
+/** etcd would wait forever. Any key with a lease is waited for, as its clients name theirs freely. */
+function dataInQueue({ key }: QueuedKey): ServiceError {
+  const detail = `${printedKey(key)} has no lease, so it is other data in the queue of the lock; ` +
+    "give the lock a name that has no keys under it.";
+  return refusal("conditionFailed", detail);
 }
 
 async function allStay(watch: KeyWatch, places: readonly QueuedKey[]): Promise<boolean> {

@@ -3,7 +3,7 @@
  * `NAME/LEASE` with its lease, and the key that was created first holds the lock.
  */
 
-import { concat, err, ok, utf8 } from "../../base/mod.ts";
+import { concat, err, isRunRecord, ok, utf8 } from "../../base/mod.ts";
 import {
   type ActionCheck,
   type ActionStep,
@@ -83,10 +83,16 @@ export class Queue {
     return refused === null ? done : err(refused);
   }
 
-  async holder(): Answer<Holder> {
-    const read = await this.run(rangeStep(this.range, { sortBy: "created" }));
+  /** The first key that was created after the revision `after`. */
+  async holder(after: Revision = 0): Answer<Holder> {
+    const created = [after + 1, ANY[1]] as const;
+    const read = await this.run(rangeStep(this.range, { sortBy: "created", created }));
     if (!read.ok) return read;
-    return ok({ revision: read.value.revision, first: itemsOf(read.value.result)[0] ?? null });
+    const [first = null] = itemsOf(read.value.result);
+    const isRecord = first !== null && isRunRecord(first.key, first.item.lease);
+    return isRecord
+      ? await this.holder(createdOf(first.item))
+      : ok({ revision: read.value.revision, first });
   }
 
   watch(keys: readonly Uint8Array[]): Answer<KeyWatch> {

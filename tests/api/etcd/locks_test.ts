@@ -235,3 +235,18 @@ etcdTest(
     assert.ok(!queueOf(harness).includes("job/2"));
   },
 );
+
+etcdTest("a lock is refused behind a key without a lease", {}, async (etcd, harness) => {
+  await etcd.call("KV/Put", { key: bytes("job/state"), value: bytes("new") });
+  assert.match(String((await lock(etcd, 1n)).status), /^9 keva: job\/state has no lease/);
+  assert.deepEqual(queueOf(harness), ["job/state"]);
+});
+
+etcdTest("the record of a job's run is no part of the queue", {}, async (etcd) => {
+  await etcd.call("Lease/LeaseGrant", { ID: 9n, TTL: 600 });
+  await etcd.call("KV/Put", { key: bytes("job/.done/9"), lease: 9n });
+  assert.equal((await lock(etcd, 1n)).status, "0");
+  const observer = etcd.open("Election/Observe").send({ name }).endRequest();
+  assert.deepEqual((await observer.take()).map(({ kv }) => text(kv.key)), ["job/1"]);
+  observer.cancel();
+});

@@ -1,6 +1,7 @@
 /** keva lease, and the options of other commands for leases and revisions, with a real node. */
 
 import assert from "node:assert/strict";
+import { ok } from "../../../src/base/mod.ts";
 import { run } from "../../../src/cli/mod.ts";
 import type { TestCluster } from "../../../src/mod.ts";
 import { clientOf } from "../../client/real_client.ts";
@@ -207,14 +208,40 @@ Deno.test("elect without a command leads until a signal, and --listen shows the 
     assert.deepEqual(await client.leases(), []);
   }));
 
-Deno.test("lock says when it waits behind a key that will not go by itself", () =>
+Deno.test("lock and elect refuse a name that has data under it", () =>
   withCluster(async (cluster) => {
     await printed(cluster, "put users/ann x");
-    const waiting = started(cluster, "lock users --ttl 3600");
-    await waiting.untilWritten("waiting behind users/ann; it has no lease");
-    assert.doesNotMatch(waiting.stderr(), /delete/, "the key is somebody's data");
-    waiting.raise("SIGINT");
-    assert.equal(await waiting.ended, 130);
+    for (const command of ["lock", "elect"]) {
+      const { exit, stderr } = await on(cluster, [command, "users", "--wait", "5"]);
+      assert.equal(exit, 1);
+      assert.match(stderr, /users cannot be locked, because users\/ann is other data/);
+      assert.doesNotMatch(stderr, /delete/, "the key is somebody's data");
+    }
+  }));
+
+Deno.test("lock --once-per runs its command until that has succeeded undisturbed", () =>
+  withCluster(async (cluster) => {
+    const outcomes: unknown[] = [];
+    for (const end of [3, "SIGTERM", 0, 0] as const) {
+      const args = "lock job --once-per 24h --ttl 3600 -- report".split(" ");
+      const given = world({ args, overrides: { fetch: cluster.node("n1").fetch } });
+      const start = () => {
+        outcomes.push("started");
+        if (end === "SIGTERM") queueMicrotask(() => given.raise(end));
+        return ok(Promise.resolve(end === "SIGTERM" ? 0 : end));
+      };
+      const program = {
+        start,
+        setDeadline: () => {},
+        signal: () => Promise.resolve([]),
+        passOn: () => {},
+        stop: () => Promise.resolve(),
+      };
+      const prepareProgram = () => Promise.resolve(ok(program));
+      outcomes.push(await run({ ...given.context, prepareProgram }));
+      assert.equal(given.stderr(), "");
+    }
+    assert.deepEqual(outcomes, ["started", 3, "started", 0, "started", 0, 0]);
   }));
 
 Deno.test("wrong arguments for leases and locks are refused before anything is sent", async () => {
@@ -231,6 +258,7 @@ Deno.test("wrong arguments for leases and locks are refused before anything is s
     "lock -- ls": /the name is missing/,
     "lock a --ttl 0.5": /at least 1 second/,
     "lock a --grace 8 -- ls": /at most half of --ttl/,
+    "lock a --once-per 1h": /--once-per needs a command/,
     "elect a b ls": /write -- before the command/,
     "elect a b --show": /only the name/,
     "elect a --json": /needs --show or --listen/,
