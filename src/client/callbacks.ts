@@ -1,5 +1,6 @@
 /** Calls the program from background work, which must outlast the program's mistakes. */
 
+import { unlessAborted } from "../base/mod.ts";
 import { isError } from "./runtime.ts";
 
 /** The default for failures that no call could throw. */
@@ -16,8 +17,29 @@ export async function notify(
   try {
     await callback();
   } catch (error) {
-    onFailure(isError(error) ? error : new Error(String(error)));
+    onFailure(errorOf(error));
   }
+}
+
+/** Waits for the program's `work` until `signal` aborts. A later failure has no caller, so it warns. */
+export function awaitProgram<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
+  work.catch((error) => {
+    if (!signal.aborted || isAbortBy(signal, error)) return;
+    warnOnConsole({
+      message: `a function failed after its call had ended: ${errorOf(error).message}`,
+    });
+  });
+  return unlessAborted(work, signal);
+}
+
+/** Whether a function has thrown only because it obeys `signal`. */
+export function isAbortBy({ reason }: AbortSignal, error: unknown): boolean {
+  const { cause, name, code } = Object(error);
+  return error === reason || cause === reason || name === "AbortError" || code === "aborted";
+}
+
+export function errorOf(thrown: unknown): Error {
+  return isError(thrown) ? thrown : new Error(String(thrown), { cause: thrown });
 }
 
 const warned = new Set<string>();

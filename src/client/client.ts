@@ -6,7 +6,7 @@ import { openBackup } from "./backup.ts";
 import { warnOnConsole } from "./callbacks.ts";
 import { ClearTextRule } from "./clear_text.ts";
 import { type CredentialFiles, credentialsInFiles } from "./credential_files.ts";
-import { type CredentialSource, CredentialStore } from "./credentials.ts";
+import { type Credentials, type CredentialSource, CredentialStore } from "./credentials.ts";
 import { pause } from "./deadline.ts";
 import { TokenReplacement } from "./token_replacement.ts";
 import { requestDrain } from "./drain.ts";
@@ -142,9 +142,12 @@ export type KevaClientOptions = CredentialFiles & {
   readonly fetch?: Fetch;
   /**
    * Gives credentials that change and are not in files. It is called up to once a second, and after
-   * a node has refused them. If it throws, the last ones stay in use.
+   * a node has refused them. If it throws, the last ones stay in use. Several functions may each give
+   * a part.
    */
-  readonly credentials?: CredentialSource;
+  readonly credentials?: CredentialSource | readonly CredentialSource[];
+  /** Called if credentials stay unreadable for two seconds. Default: `console.warn`. */
+  readonly onCredentialsError?: (error: Error) => unknown;
   /** Called once for a new token that is invalid, or lacks a permission of its predecessor. */
   readonly onNarrowerToken?: () => void;
   /**
@@ -169,6 +172,7 @@ const CERTIFICATES = "/v1/certificates";
  */
 export class KevaClient {
   readonly #transport: Transport;
+  readonly #credentials: CredentialStore;
   readonly #checks: BackgroundChecks | undefined;
   readonly #timeoutMs: number;
   readonly #updater = new Updater(this);
@@ -189,7 +193,7 @@ export class KevaClient {
     const [first, ...others] = endpoints;
     if (first === undefined) throw badEndpoint("no endpoint was given");
     const nodes = new EndpointSelector([first, ...others]);
-    const credentials = credentialStoreFor(options);
+    const credentials = this.#credentials = credentialStoreFor(options);
     const usesProxies = (options.fetch ?? options.credentials) === undefined;
     const clearText = new ClearTextRule(written, endpoints, { usesProxies });
     this.#transport = new Transport(nodes, credentials, clearText);
@@ -212,6 +216,16 @@ export class KevaClient {
   /** Wraps `send` for URLs under {@link knownEndpoints}, so that no other cluster serves them. */
   confine(send: Fetch): Fetch {
     return this.#transport.cluster.confine(send);
+  }
+
+  /** @internal The credentials in use, for a proxy that sends requests of its own. */
+  async currentCredentials(options: CallOptions = {}): Promise<Credentials> {
+    const { signal = new AbortController().signal } = checked(options, known.CALL);
+    const store = this.#credentials;
+    await store.reload(signal);
+    // If a node refuses the former token here, the new one takes its place.
+    if (store.token !== store.newestToken) await this.endpoints(options).catch(() => {});
+    return store.candidates()[0] as Credentials;
   }
 
   /**
@@ -1067,11 +1081,9 @@ function credentialStoreFor(options: KevaClientOptions): CredentialStore {
     const next = "Correct the options of KevaClient.";
     throw new KevaError({ code: "parameterInvalid", effect: "none", message, next });
   }
-  const source = hasFiles ? credentialsInFiles(options) : credentials;
-  return new CredentialStore(
-    { token, fetch: options.fetch ?? fetch },
-    source,
-  );
+  const sources = hasFiles ? credentialsInFiles(options) : [credentials ?? []].flat();
+  const fixed = { token, fetch: options.fetch ?? fetch };
+  return new CredentialStore(fixed, { sources, onError: options.onCredentialsError });
 }
 
 function jsonRequest(value: unknown, headers = {}): Pick<Request, "headers" | "body"> {

@@ -17,19 +17,18 @@ export type CredentialFiles = {
 
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*(?:-----END CERTIFICATE-----)?/g;
 
-/** The source throws if a file is missing or evidently incomplete. */
-export function credentialsInFiles(files: CredentialFiles): CredentialSource {
+/** A source throws if its file is missing or evidently incomplete. */
+export function credentialsInFiles(files: CredentialFiles): CredentialSource[] {
   const { tokenFile, caFile, certFile, keyFile = certFile } = files;
   let last: { readonly text: string; readonly tls: Credentials } | undefined;
-  return async () => {
-    const [token, ca, cert, key] = await Promise.all(
-      [tokenFile, caFile, certFile, keyFile].map(readText),
-    );
-    if (ca === undefined && cert === undefined) return { token };
+  const readTls = async () => {
+    const [ca, cert, key] = await Promise.all([caFile, certFile, keyFile].map(readText));
+    if (ca === undefined && cert === undefined) return {};
     const text = [ca, cert, key].join();
     if (last?.text !== text) last = { text, tls: await checkedTls({ ca, cert, key }, files) };
-    return { token, ...last.tls };
+    return last.tls;
   };
+  return [async () => ({ token: await readText(tokenFile) }), readTls];
 }
 
 async function readText(path: string | undefined): Promise<string | undefined> {

@@ -7,8 +7,8 @@
  */
 
 import { unlessAborted } from "../base/mod.ts";
+import { errorOf, notify, warnOnConsole } from "./callbacks.ts";
 import { KevaError } from "./error.ts";
-import { isError } from "./runtime.ts";
 import { validateHeaderValues } from "./sendable.ts";
 
 export type Credentials = {
@@ -23,24 +23,37 @@ export type CredentialSource = () => Credentials | Promise<Credentials>;
 
 /** A request makes the client ask its source again if the last answer is older than this. */
 const AGE_MS_MAX = 1_000;
+/** A file that is unusable for less than this is probably just being written. */
+const QUIET_MS = 2_000;
 
 export class CredentialStore {
   onFirstAccepted = (): void => {};
   readonly #fixed: Credentials;
-  readonly #source: CredentialSource | undefined;
+  readonly #sources: readonly CredentialSource[];
+  readonly #onError: (error: Error) => unknown;
+  /** What each source gave last. One that fails must not keep the others from being renewed. */
+  readonly #parts: (Credentials | undefined)[];
   #latest: Credentials | undefined;
   #accepted: Credentials | undefined;
   #firstToken: string | undefined;
   #newestToken: string | undefined;
   #reading: Promise<void> | undefined;
   #readAtMs = -Infinity;
-  #failure: unknown;
+  #failure: { cause: Error; readonly sinceMs: number; isReported: boolean } | undefined;
 
-  /** `fixed` has what `source` leaves out. */
-  constructor(fixed: Credentials, source: CredentialSource | undefined) {
+  /** `fixed` has what the sources leave out. */
+  constructor(
+    fixed: Credentials,
+    { sources, onError = warnOnConsole }: {
+      readonly sources: readonly CredentialSource[];
+      readonly onError?: ((error: Error) => unknown) | undefined;
+    },
+  ) {
     this.#fixed = fixed;
-    this.#source = source;
-    if (source === undefined) this.#latest = fixed;
+    this.#sources = sources;
+    this.#onError = onError;
+    this.#parts = sources.map(() => undefined);
+    if (sources.length === 0) this.#latest = fixed;
   }
 
   get isLoaded(): boolean {
@@ -53,7 +66,7 @@ export class CredentialStore {
 
   /** Whether credentials have worked before, and others may take their place. */
   get expectsRenewal(): boolean {
-    return this.#source !== undefined && this.hasWorked;
+    return this.#sources.length > 0 && this.hasWorked;
   }
 
   /** The credentials to try, the newest first. No request waits for a slow source here. */
@@ -86,15 +99,15 @@ export class CredentialStore {
 
   useNewestToken(): void {
     const token = this.#newestToken;
-    if (this.#source !== undefined && token !== this.token) {
+    if (this.#sources.length > 0 && token !== this.token) {
       this.#latest = { ...this.#latest, token };
     }
   }
 
   /** Adds to the refusal of outdated credentials why there are no newer ones. */
   explain(refusal: KevaError): KevaError {
-    const cause = this.#failure;
-    if (!isError(cause)) return refusal;
+    const cause = this.#failure?.cause;
+    if (cause === undefined) return refusal;
     const { code, effect, status, message, certificateFault } = refusal;
     const next = `Make the new credentials readable: ${cause.message}`;
     return new KevaError({ code, effect, status, message, next, certificateFault, cause });
@@ -104,11 +117,11 @@ export class CredentialStore {
   async reload(signal: AbortSignal): Promise<void> {
     await unlessAborted(this.#read(), signal).catch(() => {});
     if (this.isLoaded) return;
-    const cause = this.#failure ?? "there was no answer in time";
+    const cause = this.#failure?.cause;
     throw new KevaError({
       code: "credentialsUnreadable",
       effect: "none",
-      message: `cannot read the credentials: ${isError(cause) ? cause.message : cause}`,
+      message: `cannot read the credentials: ${cause?.message ?? "there was no answer in time"}`,
       next: "Check the files of the token and the certificates.",
       cause,
     });
@@ -116,23 +129,37 @@ export class CredentialStore {
 
   #read(): Promise<void> {
     this.#readAtMs = performance.now();
-    return this.#reading ??= this.#askSource().finally(() => this.#reading = undefined);
+    return this.#reading ??= this.#askSources().finally(() => this.#reading = undefined);
   }
 
-  async #askSource(): Promise<void> {
-    if (this.#source === undefined) return;
-    try {
-      const read = await this.#source();
-      const { token: newest = this.#fixed.token, fetch = this.#fixed.fetch, subject } = read;
-      validateHeaderValues(authorizationOf({ token: newest }));
-      [this.#newestToken, this.#failure] = [newest, undefined];
-      const last = this.#latest;
-      const token = last?.token === this.#accepted?.token ? last?.token ?? newest : newest;
-      if (last !== undefined && token === last.token && fetch === last.fetch) return;
-      this.#latest = { token, fetch, subject };
-    } catch (error) {
-      this.#failure = error;
-    }
+  async #askSources(): Promise<void> {
+    if (this.#sources.length === 0) return;
+    const results = await Promise.allSettled(this.#sources.map(async (source, at) => {
+      const part = await source();
+      validateHeaderValues(authorizationOf(part));
+      this.#parts[at] = part;
+    }));
+    const failed = results.find((result) => result.status === "rejected");
+    if (failed) this.#noteFailure(errorOf(failed.reason));
+    else this.#failure = undefined;
+    if (this.#parts.includes(undefined)) return;
+    const read: Credentials = Object.assign({}, ...this.#parts);
+    const { token: newest = this.#fixed.token, fetch = this.#fixed.fetch, subject } = read;
+    this.#newestToken = newest;
+    const last = this.#latest;
+    const token = last?.token === this.#accepted?.token ? last?.token ?? newest : newest;
+    if (last !== undefined && token === last.token && fetch === last.fetch) return;
+    this.#latest = { token, fetch, subject };
+  }
+
+  #noteFailure(cause: Error): void {
+    const failure = this.#failure ??= { cause, sinceMs: performance.now(), isReported: false };
+    failure.cause = cause;
+    const isQuiet = performance.now() < failure.sinceMs + QUIET_MS;
+    if (failure.isReported || isQuiet || !this.isLoaded) return;
+    failure.isReported = true;
+    const message = `the former credentials stay in use: ${cause.message}`;
+    void notify(() => this.#onError(new Error(message, { cause })));
   }
 }
 

@@ -108,7 +108,8 @@ export async function errorFromResponse(response: Response, isWrite: boolean): P
   const { status } = response;
   if (problem === null) {
     const isTooLarge = status === 413;
-    const meaning = PROXY_STATUSES[status];
+    const isRedirect = response.type === "opaqueredirect" || (status >= 300 && status < 400);
+    const meaning = isRedirect ? "a redirect, which is never followed" : PROXY_STATUSES[status];
     const message = meaning === undefined
       ? `${response.url} answered ${status} in a format that Keva does not use`
       : `${response.url} answered ${status}: ${meaning}`;

@@ -6,6 +6,7 @@
  * was sent.
  */
 
+import { notify } from "./callbacks.ts";
 import { pause } from "./deadline.ts";
 import { KevaError } from "./error.ts";
 import type { CallOptions, KeepOptions, KeptLease, Lease } from "./types.ts";
@@ -66,6 +67,11 @@ export class LeaseKeeper implements KeptLease {
     return Math.max(0, SAFE_SHARE * this.#ttlMs - this.#sinceSent.elapsedMs);
   }
 
+  /** Whether the lease is held, and its last renewal has succeeded. */
+  get isRenewing(): boolean {
+    return this.isHeld() && this.#failure === undefined;
+  }
+
   isHeld(): boolean {
     if (!this.signal.aborted && this.remainingMs <= this.#noticeMs) {
       const why = this.#failure === undefined ? "" : ` (${this.#failure.message})`;
@@ -105,7 +111,9 @@ export class LeaseKeeper implements KeptLease {
       }
       const ended = new AbortController();
       const renewal: Promise<void> = this.#renew(client)
-        .then((isRenewed) => isRenewed ? void onRenewed?.() : pause(RETRY_MS, this.signal))
+        .then((isRenewed) =>
+          isRenewed ? void notify(() => onRenewed?.()) : pause(RETRY_MS, this.signal)
+        )
         .finally(() => {
           renewals.delete(renewal);
           ended.abort();

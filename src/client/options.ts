@@ -110,5 +110,5 @@ export const FINISH_ROTATION = { ...CALL, ...names("force") };
 export const ISSUE = { ...CALL, ...names("ttlMs") };
 export const CLIENT = {
   ...names("endpoints", "timeoutMs", "token", "fetch", "credentials", "onNarrowerToken"),
-  ...names("discover", "tokenFile", "caFile", "certFile", "keyFile"),
+  ...names("discover", "tokenFile", "caFile", "certFile", "keyFile", "onCredentialsError"),
 };

@@ -4,7 +4,7 @@ import { printedKey } from "../base/mod.ts";
 import { notify, warnOnConsole } from "./callbacks.ts";
 import { pause } from "./deadline.ts";
 import { invalidArgument, isLockedOut, KevaError } from "./error.ts";
-import type { LeaseRenewer } from "./kept_lease.ts";
+import { LeaseKeeper, type LeaseRenewer, Stopwatch } from "./kept_lease.ts";
 import { CALL, checked } from "./options.ts";
 import type {
   Bytes,
@@ -29,8 +29,8 @@ type Options = RegisterOptions & {
 
 const TTL_MS = 15_000;
 const TTL_MS_MIN = 1_000;
-/** Enough renewals that three in a row may fail. */
-const RENEWALS_PER_TTL = 4;
+/** How often the key is read, to notice that it is gone. */
+const CHECKS_PER_TTL = 4;
 /** However long the lease lasts, a deleted key is noticed within this time. */
 const INTERVAL_MS_MAX = 5_000;
 
@@ -43,7 +43,7 @@ export class KeptKey implements Registration {
   #value: Bytes;
   #isTakenOver = false;
   #refusals = 0;
-  #lease: string | undefined;
+  #keeper: LeaseKeeper | undefined;
   /** The write of `setValue` that is under way. */
   #running = Promise.resolve();
   /** The next write, which all waiting calls share. It runs `#newest`. */
@@ -98,7 +98,7 @@ export class KeptKey implements Registration {
   async #replace(call: CallOptions): Promise<void> {
     const [client, { key }] = [this.#client, this.#options];
     while (!this.#ended.signal.aborted) {
-      const [item, lease] = [await client.get(key, call), this.#lease as string];
+      const [item, lease] = [await client.get(key, call), this.#keeper?.id as string];
       if (item !== null && item.lease !== lease) return;
       try {
         return void await client.put(key, this.#value, {
@@ -131,26 +131,39 @@ export class KeptKey implements Registration {
     }
     // A restart must not have to wait until the lease of a crashed predecessor expires.
     if (item !== null) this.#report(this.#taken("is taken over from another lease"));
-    const lease = this.#lease = (await client.grantLease(this.#ttlMs, call)).id;
-    await client.put(key, value, { lease, ...call });
+    await client.put(key, value, { lease: await this.#keepLease(call), ...call });
+  }
+
+  /** Keeps the former lease if that has outlasted an outage, and otherwise a new one. */
+  async #keepLease(call: CallOptions): Promise<string> {
+    const [client, former, sinceSent] = [this.#client, this.#keeper, new Stopwatch()];
+    const renewed = former && await client.renewLease(former.id, call).catch((error) => {
+      // A new token may be refused the lease of the former one.
+      if (!["leaseMissing", "forbidden"].includes(error.code)) throw error;
+    });
+    const lease = renewed ?? await client.grantLease(this.#ttlMs, call);
+    this.#keeper = new LeaseKeeper(client, { lease, sinceSent });
+    await former?.stop();
+    return lease.id;
   }
 
   async #remove(): Promise<void> {
     this.#ended.abort();
     await this.#keeping;
-    if (this.#lease === undefined || (this.lockedOut.aborted && this.#refusals > 0)) return;
-    await this.#client.revokeLease(this.#lease).catch((error) =>
+    await this.#keeper?.stop();
+    if (this.#keeper === undefined || (this.lockedOut.aborted && this.#refusals > 0)) return;
+    await this.#client.revokeLease(this.#keeper.id).catch((error) =>
       this.#report(error, "the key stays until its lease expires: ")
     );
   }
 
   async #keep(): Promise<void> {
     const { signal } = this.#ended;
-    const intervalMs = Math.min(this.#ttlMs / RENEWALS_PER_TTL, INTERVAL_MS_MAX);
+    const intervalMs = Math.min(this.#ttlMs / CHECKS_PER_TTL, INTERVAL_MS_MAX);
     for (let failure: KevaError | undefined, renewedAtMs = performance.now();;) {
       await pause(intervalMs, signal);
       try {
-        await this.#renew({ signal, timeoutMs: Math.ceil(2 * intervalMs) });
+        await this.#check({ signal, timeoutMs: Math.ceil(2 * intervalMs) });
         if (failure) this.#restored("is renewed again");
         [failure, renewedAtMs, this.#refusals] = [undefined, performance.now(), 0];
       } catch (error) {
@@ -169,20 +182,13 @@ export class KeptKey implements Registration {
     }
   }
 
-  async #renew(call: CallOptions): Promise<void> {
-    const [client, { key }] = [this.#client, this.#options];
-    const { id: lease } = await client.renewLease(this.#lease as string, call).catch((error) => {
-      // Older nodes refuse a new token the lease of the former one once that has lost its key.
-      const isLost = error instanceof KevaError &&
-        ["leaseMissing", "forbidden"].includes(error.code);
-      if (!isLost) throw error;
-      return client.grantLease(this.#ttlMs, call);
-    });
-    this.#lease = lease;
-    // A key that a successor has taken over is left to it, or the two would take turns for ever.
+  async #check(call: CallOptions): Promise<void> {
+    const [client, { key }, keeper] = [this.#client, this.#options, this.#keeper];
     const item = await client.get(key, call);
+    const lease = item !== null && keeper?.isRenewing ? keeper.id : await this.#keepLease(call);
+    // A key that a successor has taken over is left to it, or the two would take turns for ever.
     const wasTakenOver = this.#isTakenOver;
-    this.#isTakenOver = item !== null && item.lease !== lease;
+    this.#isTakenOver = item !== null && item.lease !== keeper?.id;
     if (this.#isTakenOver && !wasTakenOver) {
       this.#report(
         this.#taken(

@@ -52,6 +52,27 @@ export function isBun(): boolean {
   return (globalThis as Runtime).Bun !== undefined;
 }
 
+/**
+ * A redirect could take the token or a value elsewhere, and workerd refuses `redirect: "error"`.
+ * Without `no-store`, the `fetch` of Next.js would keep an answer for a year.
+ */
+export const FETCH_SETTINGS: RequestInit = { redirect: "manual", ...noStore() };
+
+function noStore(): RequestInit {
+  try {
+    new Request("http://localhost", { cache: "no-store" });
+  } catch {
+    // workerd refuses the field with a compatibility date before November 2024.
+    if (typeof Request === "function") return {};
+  }
+  return { cache: "no-store" };
+}
+
+/** The `fetch` of Next.js throws this to stop rendering a page in advance, and must get it back. */
+export function isFrameworkSignal(thrown: unknown): boolean {
+  return "digest" in Object(thrown) || "$$typeof" in Object(thrown);
+}
+
 /** Jest runs a program in another realm, where the errors of Node are no instances of `Error`. */
 export function isError(value: unknown): value is Error {
   return value instanceof Error || Object.prototype.toString.call(value) === "[object Error]";

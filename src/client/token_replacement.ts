@@ -6,6 +6,7 @@
  */
 
 import type { OwnPermissions } from "../wire/mod.ts";
+import { notify } from "./callbacks.ts";
 import type { CredentialStore } from "./credentials.ts";
 import { KevaError } from "./error.ts";
 import { includesAll, seesAll, under } from "./permissions.ts";
@@ -76,7 +77,7 @@ export class TokenReplacement {
   #report(token: string): void {
     if (this.#reportedToken === token) return;
     this.#reportedToken = token;
-    this.#listeners.onNarrower?.();
+    void notify(() => this.#listeners.onNarrower?.());
   }
 }
 

@@ -27,7 +27,7 @@ import type { EndpointSelector } from "./node_order.ts";
 import { OverdueAttempts } from "./overdue_attempts.ts";
 import { OwnCluster } from "./own_cluster.ts";
 import { moreSpecific, RoundFailures } from "./round_failures.ts";
-import { isBun } from "./runtime.ts";
+import { FETCH_SETTINGS, isBun, isFrameworkSignal } from "./runtime.ts";
 import { validateHeaderValues } from "./sendable.ts";
 import {
   clientCertificateHint,
@@ -371,7 +371,7 @@ export class Transport {
       const response = await this.cluster.confine(call)(url, {
         method: request.method,
         headers,
-        redirect: "error",
+        ...FETCH_SETTINGS,
         ...needsNewConnection && { keepalive: false },
         signal,
         ...request.body === undefined ? {} : { body: request.body as BodyInit },
@@ -391,6 +391,7 @@ export class Transport {
     try {
       return await (overdue?.run(exchange, deadline) ?? exchange(deadline.signal));
     } catch (cause) {
+      if (isFrameworkSignal(cause)) throw cause;
       const refusal = refusalOf(cause);
       if (refusal !== null) markConnectionRefused(call, endpoint);
       return attemptError({

@@ -1,6 +1,7 @@
 /** Changes a value by compare-and-swap, and tries again if another writer was faster. */
 
 import { latin1Text, printedKey, unlessAborted } from "../base/mod.ts";
+import { awaitProgram } from "./callbacks.ts";
 import { Deadline, pause } from "./deadline.ts";
 import { KevaError } from "./error.ts";
 import type { Bytes, CallOptions, KeyCalls, PutOptions, UpdateOptions } from "./types.ts";
@@ -58,7 +59,7 @@ export class Updater {
   ): Promise<{ value: T } | null> {
     const { signal } = options;
     const item = await this.#client.get(key, { signal });
-    const { value, body, contentType } = await unlessAborted(
+    const { value, body, contentType } = await awaitProgram(
       updatedValue(key, item, change),
       signal,
     );

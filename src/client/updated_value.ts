@@ -100,7 +100,12 @@ async function checkReading<T>(
   const isGuess = kind === "untyped" && ["number", "boolean"].includes(typeof value);
   if (!isGuess || typeof result !== "string") return;
   const text = readable(item).text().trim();
-  if (await Promise.resolve(text as T).then(change).catch(() => result) === result) return;
+  const ofText = await Promise.resolve(text as T).then(change).catch((error) => {
+    // A function that cannot take text, as with `n.toFixed(2)`, has meant the number.
+    if (Object(error).name === "TypeError") return result;
+    throw error;
+  });
+  if (ofText === result) return;
   // Two results of a function that reads the clock or makes a random id cannot be compared.
   if (await change(value as T) !== result) return;
   throw invalidValue(

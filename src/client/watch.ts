@@ -11,6 +11,7 @@ import { pause } from "./deadline.ts";
 import { KevaError, notKevaError } from "./error.ts";
 import { decodeWatchEvent, type EventDecoder, parseEventData, readEvents } from "./event_stream.ts";
 import { Interruption } from "./interruption.ts";
+import { isFrameworkSignal } from "./runtime.ts";
 import type { Stream, Transport } from "./transport.ts";
 import type {
   InterruptionOptions,
@@ -120,8 +121,8 @@ async function* follow(
       position.startAt(connection.startId);
     } catch (error) {
       position.startAt(connection.startId);
+      if (connection.isRejected || isFrameworkSignal(error)) throw error;
       if (request.signal?.aborted) return;
-      if (connection.isRejected) throw error;
       if (error instanceof KevaError && !handle.isReset) {
         if (isFirst) throw error;
         interruption.note(error);

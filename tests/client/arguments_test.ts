@@ -20,6 +20,7 @@ const work = () => 1;
 const ARGUMENTS: Record<string, unknown[]> = {
   update: ["k", work],
   withLock: ["k", work],
+  oncePerPeriod: ["k", work],
   txn: [{}],
   createToken: ["a", []],
   testPolicy: [{}],

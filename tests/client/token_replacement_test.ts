@@ -19,7 +19,7 @@ const PERMISSIONS = { body: utf8(JSON.stringify({ read: [], watch: [], write: []
 
 Deno.test("watches are reset once if the first token ends with unknown permissions", async () => {
   let [valid, resets] = ["", 0];
-  const store = new CredentialStore({}, () => ({ token: valid }));
+  const store = new CredentialStore({}, { sources: [() => ({ token: valid })] });
   const replacement = new TokenReplacement(store, {
     onNarrower: undefined,
     onOtherKeys: (isAffected) => resets += Number(isAffected(utf8(""))),
@@ -58,4 +58,23 @@ Deno.test("the permissions of a token are fetched as soon as it has worked", asy
   await keva.get("k");
   assert.ok(asked.includes("/v1/policy/own"), asked.join());
   await keva.close();
+});
+
+Deno.test("an error of onNarrowerToken is reported", async () => {
+  let token = "first";
+  const store = new CredentialStore({}, { sources: [() => ({ token })] });
+  const replacement = new TokenReplacement(store, {
+    onNarrower: () => assert.fail("the pager is down"),
+    onOtherKeys: () => {},
+  });
+  const [{ signal }, { warn }, warnings] = [new AbortController(), console, [] as string[]];
+  await store.reload(signal);
+  store.markAccepted(store.candidates()[0]!);
+  token = "invalid";
+  await store.reload(signal);
+  const review = () =>
+    replacement.review(({ token }) => Promise.resolve(token === "first" ? PERMISSIONS : REFUSAL));
+  console.warn = (text) => warnings.push(text);
+  await review().then(review).finally(() => console.warn = warn);
+  assert.deepEqual(warnings, ["keva: the pager is down"]);
 });

@@ -2,10 +2,9 @@
 
 import { Option } from "@commander-js/extra-typings";
 import type { PageProxy } from "../../api/mod.ts";
-import { CommandError, limits, NetworkError } from "../../base/mod.ts";
+import { CommandError, limits, NetworkError, Secret } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { createClusterClient, createClusterFetch, withMembers } from "../connect/connect.ts";
 import { LastingConnection } from "../connect/lasting.ts";
 import { runUntilSignal, untilAnyAborted } from "../io/interruption.ts";
 import { clientCommand, timeoutOption, waitOption, wholeNumberParser } from "../io/options.ts";
@@ -66,18 +65,10 @@ async function listen(
   port: number,
 ): Promise<PageProxy> {
   const { servePageProxy } = await import("../../api/mod.ts");
-  let { token } = credentials.target;
   const cluster = async () => {
-    await credentials.read();
-    const target = withMembers(credentials.target, client);
-    if (target.token?.reveal() !== token?.reveal()) {
-      // A new token is tried first, because a half-written one would log the page out.
-      await createClusterClient(context, target).endpoints().then(
-        () => token = target.token,
-        () => {},
-      );
-    }
-    return { endpoints: target.endpoints, token, fetch: createClusterFetch(context, target) };
+    const { token, fetch: send = context.fetch } = await client.currentCredentials();
+    const secret = token === undefined ? undefined : new Secret(token);
+    return { endpoints: client.knownEndpoints, token: secret, fetch: client.confine(send) };
   };
   try {
     return await servePageProxy({

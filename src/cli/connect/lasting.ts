@@ -54,7 +54,8 @@ export class LastingConnection {
     this.client = new KevaClient({
       endpoints: endpointsAsWritten(credentials.target),
       timeoutMs,
-      credentials: () => credentials.read(),
+      credentials: credentials.sources(),
+      onCredentialsError: ({ message }) => warn(context, message),
       onNarrowerToken: () => warn(context, NARROWER_TOKEN),
       discover: !token?.reveal().includes(OPERATOR_ID),
     });

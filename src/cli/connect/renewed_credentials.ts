@@ -1,20 +1,14 @@
-/** Reads the credentials of a running command again, from where they came at its start. */
+/**
+ * Gives the client the credentials of a running command, from where they came at its start. The
+ * client decides when to ask, and what to do if they are unusable.
+ */
 
-import {
-  catchCommandError,
-  CommandError,
-  FileCopies,
-  type TlsClientSettings,
-} from "../../base/mod.ts";
+import { CommandError, FileCopies, type TlsClientSettings } from "../../base/mod.ts";
 import type { Credentials } from "../../client/mod.ts";
 import { readPem } from "../../host/mod.ts";
 import type { Context } from "../context.ts";
-import { warn } from "../io/messages.ts";
 import { createClusterFetch } from "./connect.ts";
 import { type ClusterConnectionSettings, createClientTls, readToken } from "./credentials.ts";
-
-/** A file that is unusable for less than this is probably just being written. */
-const QUIET_MS = 2_000;
 
 export class RenewedCredentials {
   readonly #context: Context;
@@ -22,8 +16,6 @@ export class RenewedCredentials {
   readonly #copies: FileCopies;
   #target: ClusterConnectionSettings;
   #fetch: Credentials["fetch"];
-  #isFirst = true;
-  #fault: { readonly sinceMs: number; isReported: boolean } | undefined;
 
   constructor(context: Context, target: ClusterConnectionSettings) {
     this.#context = context;
@@ -38,17 +30,24 @@ export class RenewedCredentials {
     return this.#target;
   }
 
-  /** What cannot be read stays as it was. */
-  async read(): Promise<Credentials> {
-    if (!this.#isFirst) {
-      await this.#copies.refresh();
-      const results = [() => this.#renewToken(), () => this.#renewTls()].map(catchCommandError);
-      this.#report(results.find((result) => !result.ok)?.error);
-    }
-    this.#isFirst = false;
-    const { token, files } = this.#target;
+  sources(): (() => Promise<Credentials>)[] {
+    const token = () => ({ token: this.#target.token?.reveal() });
     // These commands write nothing that would harm twice, should a new certificate change the name.
-    return { token: token?.reveal(), fetch: this.#fetch, subject: files?.cert };
+    const tls = () => ({ fetch: this.#fetch, subject: this.#target.files?.cert });
+    return [
+      this.#source(() => this.#renewToken(), token),
+      this.#source(() => this.#renewTls(), tls),
+    ];
+  }
+
+  /** The first call reads nothing, because a pipe gives its content only once. */
+  #source(renew: () => void, get: () => Credentials): () => Promise<Credentials> {
+    let isFirst = true;
+    return async () => {
+      if (!isFirst) await this.#copies.refresh().then(renew);
+      isFirst = false;
+      return get();
+    };
   }
 
   #renewToken(): void {
@@ -72,15 +71,6 @@ export class RenewedCredentials {
     if (!made.ok) throw new CommandError(made.error);
     this.#target = { ...this.#target, trust: made.value };
     this.#fetch = createClusterFetch(this.#context, this.#target);
-  }
-
-  #report(problem: string | undefined): void {
-    if (problem === undefined) return void (this.#fault = undefined);
-    const nowMs = this.#context.ports.clock.now();
-    const fault = this.#fault ??= { sinceMs: nowMs, isReported: false };
-    if (fault.isReported || nowMs < fault.sinceMs + QUIET_MS) return;
-    fault.isReported = true;
-    warn(this.#context, `the former credentials stay in use: ${problem}`);
   }
 }
 
