@@ -15,6 +15,8 @@ const INTERVAL_MS = 3_000;
 /** After a failure or a change of leader, the members are looked up again this soon. */
 const INTERVAL_MS_MIN = 500;
 const TIMEOUT_MS = 3_000;
+/** workerd drops a round when the request that began it ends, so none is waited for forever. */
+const ROUND_MS_MAX = 30_000;
 
 export class BackgroundChecks {
   readonly #transport: Transport;
@@ -23,7 +25,7 @@ export class BackgroundChecks {
   readonly #replacement: TokenReplacement;
   readonly #ending = new AbortController();
   readonly #call = { method: "GET", timeoutMs: TIMEOUT_MS, signal: this.#ending.signal } as const;
-  #running: Promise<void> | null = null;
+  readonly #rounds = new Set<Promise<void>>();
   #reviewing: Promise<unknown> | undefined;
   #timer: AbortSignal | undefined;
   #begunAtMs = -Infinity;
@@ -47,15 +49,13 @@ export class BackgroundChecks {
 
   /** Resolves after a round that began after this call. */
   async refresh(): Promise<void> {
-    await this.#running;
-    this.#start();
-    await this.#running;
+    if (!this.#ending.signal.aborted) await this.#round();
   }
 
-  /** Resolves when the running round has ended. No other begins after it. */
+  /** Resolves when the running rounds have ended. No other begins after them. */
   async close(): Promise<void> {
     this.#ending.abort();
-    await Promise.all([this.#running, this.#reviewing]);
+    await Promise.all([...this.#rounds, this.#reviewing]);
   }
 
   /** Fetches and compares the permissions of the tokens, without waiting for the next round. */
@@ -69,18 +69,26 @@ export class BackgroundChecks {
   }
 
   #start(): void {
-    if (this.#running !== null || this.#ending.signal.aborted) return;
+    if (performance.now() >= this.#begunAtMs + ROUND_MS_MAX) this.#rounds.clear();
+    if (this.#rounds.size === 0 && !this.#ending.signal.aborted) void this.#round();
+  }
+
+  #round(): Promise<void> {
     this.#begunAtMs = performance.now();
     const jobs = [this.#discovery.search().then(() => this.reviewToken()), this.#checkStreams()];
-    this.#running = Promise.allSettled(jobs).then(() => {
-      this.#running = null;
+    const round = Promise.allSettled(jobs).then(() => {
+      this.#rounds.delete(round);
       if (this.#ending.signal.aborted) return;
-      this.#timer = BackgroundChecks.#startLater(new WeakRef(this));
+      // workerd lacks it with a compatibility date before May 2025, but ends timers with each request.
+      const reference = typeof WeakRef === "function" ? new WeakRef(this) : { deref: () => this };
+      this.#timer = BackgroundChecks.#startLater(reference);
     });
+    this.#rounds.add(round);
+    return round;
   }
 
   /** This kind of timer keeps neither the process alive, nor a client that nobody has closed. */
-  static #startLater(reference: WeakRef<BackgroundChecks>): AbortSignal {
+  static #startLater(reference: { deref(): BackgroundChecks | undefined }): AbortSignal {
     const timer = AbortSignal.timeout(INTERVAL_MS);
     // On Deno, the signal's own method would keep the process alive after all.
     EventTarget.prototype.addEventListener.call(timer, "abort", () => {

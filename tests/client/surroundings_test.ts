@@ -144,3 +144,23 @@ Deno.test("Next.js gets back the error with which it stops rendering in advance"
     await assert.rejects(call, (error) => error === signal);
   }
 });
+
+Deno.test("the client works without WeakRef, which workerd may lack", async () => {
+  const { WeakRef } = globalThis;
+  const answer = () => Promise.resolve(done({ endpoints: [], members: [] }));
+  await using keva = clientWith(answer, { discover: true });
+  Object.assign(globalThis, { WeakRef: undefined });
+  await keva.ready().finally(() => Object.assign(globalThis, { WeakRef }));
+});
+
+Deno.test("ready() does not wait for the checks that an earlier request has begun", async () => {
+  const earlier = Promise.withResolvers<Response>();
+  let searches = 0;
+  await using keva = clientWith((url) => {
+    const isFirstSearch = String(url).endsWith("/endpoints") && ++searches === 1;
+    return isFirstSearch ? earlier.promise : Promise.resolve(done({ endpoints: [], members: [] }));
+  }, { discover: true });
+  await keva.get("k");
+  await keva.ready();
+  earlier.resolve(done({ endpoints: [] }));
+});
