@@ -62,11 +62,11 @@ export {
 } from "./reverts.ts";
 export { asFolder, NAME_DEPTH_MAX, NameTree } from "./name_tree.ts";
 export { isRunRecord, RUN_RECORDS } from "./run_records.ts";
-export { jsonFault } from "./json_fault.ts";
+export { type JsonFault, jsonFault } from "./json_fault.ts";
 export * from "./kept_type.ts";
 export * from "./line_value.ts";
 export { isRoundedInteger, literalOf, type Syntax } from "./literals.ts";
-export { isJsonType, meansString, parseTypedValue, syntaxOf, typedJson } from "./typed_value.ts";
+export { isJsonType, parseTypedValue, syntaxOf, typedJson } from "./typed_value.ts";
 export { ITEM_QUOTA_BYTES, quotaBytesOf } from "./quota_bytes.ts";
 export type { FetchRoleKeys, RoleKeys, RoleRequest, RoleRoute } from "./cloud_roles.ts";
 export { inOrder } from "./in_order.ts";

@@ -42,11 +42,6 @@ export function typedJson(text: string, contentType: string): string | undefined
   }
 }
 
-/** Whether a program gets a string for this value, if it can read it at all. */
-export function meansString(text: string, contentType: string): boolean {
-  return typedJson(text, contentType)?.startsWith('"') ?? true;
-}
-
 function jsonOfTree(tree: Tree, syntax: Syntax): string {
   if (tree.kind === "list") return `[${tree.items.map((one) => jsonOfTree(one, syntax))}]`;
   if (tree.kind !== "mapping") {

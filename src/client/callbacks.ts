@@ -41,11 +41,3 @@ export function isAbortBy({ reason }: AbortSignal, error: unknown): boolean {
 export function errorOf(thrown: unknown): Error {
   return isError(thrown) ? thrown : new Error(String(thrown), { cause: thrown });
 }
-
-const warned = new Set<string>();
-
-/** For a mistake in the program's code, which each call would repeat. */
-export function warnOnce(message: string): void {
-  if (!warned.has(message)) warnOnConsole({ message });
-  warned.add(message);
-}

@@ -1,6 +1,6 @@
 /** Gives the value of a key to the function of an update, and stores its result with the same meaning. */
 
-import { isJsonType, isRoundedInteger, jsonFault, meansString, printedKey } from "../base/mod.ts";
+import { isJsonType, isRoundedInteger, printedKey, typedJson } from "../base/mod.ts";
 import type { Bytes, Item } from "./types.ts";
 import {
   invalidValue,
@@ -12,7 +12,6 @@ import {
   settingOf,
   STRING_TYPE,
 } from "./values.ts";
-import { warnOnce } from "./callbacks.ts";
 
 export type Change<T> = (value: T | undefined) => T | PromiseLike<T>;
 type Stored = Item & { readonly key: Uint8Array };
@@ -33,13 +32,7 @@ export async function updatedValue<T>(
   const old = item && decode({ ...item, key });
   const value = await change(old?.value as T);
   jsonText(value, `the result of the update of ${printedKey(key)}`);
-  if (old) await checkReading(old, change, value);
-  const wasData = old?.kind === "typed" && typeof old.value !== "string" && old.value !== null;
-  if (wasData && typeof value === "string" && !jsonFault(value)) {
-    warnOnce(
-      "an update returned JSON in a string, which is stored as a string; return the value itself",
-    );
-  }
+  if (old && typeof value === "string") checkString(old, value);
   return { value, ...encode(value, old) };
 }
 
@@ -85,33 +78,28 @@ function encode(value: unknown, old: Decoded | null): { body: Bytes; contentType
 /** Whether a key keeps its type for this text. A counter in a key of text stays a counter. */
 function fitsType(text: string, { kind, item }: Decoded): boolean {
   if (kind !== "text") return kind === "untyped";
-  return meansString(text, item.contentType) && jsonFault(text.trim()) !== undefined;
+  return typedJson(text, item.contentType) === undefined && !isJson(text);
 }
 
-/**
- * Text such as 1.10 may be a number or a version. If a function makes a string of the number, it may
- * have expected the text, so its result counts only if it is the same for both.
- */
-async function checkReading<T>(
-  { item, kind, value }: Decoded,
-  change: Change<T>,
-  result: T,
-): Promise<void> {
-  const isGuess = kind === "untyped" && ["number", "boolean"].includes(typeof value);
-  if (!isGuess || typeof result !== "string") return;
-  const text = readable(item).text().trim();
-  const ofText = await Promise.resolve(text as T).then(change).catch((error) => {
-    // A function that cannot take text, as with `n.toFixed(2)`, has meant the number.
-    if (Object(error).name === "TypeError") return result;
-    throw error;
-  });
-  if (ofText === result) return;
-  // Two results of a function that reads the clock or makes a random id cannot be compared.
-  if (await change(value as T) !== result) return;
+/** Refuses a string that was made from a value which the function may have taken for text. */
+function checkString({ item, kind, value }: Decoded, result: string): void {
+  const name = printedKey(item.key);
+  if (kind === "typed" && typeof value !== "string" && value !== null && isJson(result)) {
+    throw invalidValue(
+      `the update of ${name} returned JSON in a string, so nothing was stored`,
+      "Return the value itself.",
+    );
+  }
+  // The text 1.10 may be a version, and v1.1 is another one. But 1.15 is a new number.
+  const [text, digits] = [readable(item).text().trim(), `${value}`];
+  if (kind !== "untyped" || typeof value !== "number" || result.includes(text)) return;
+  if (isJson(result) ? result !== digits : !result.includes(digits)) return;
   throw invalidValue(
-    `${
-      printedKey(item.key)
-    } may be a string or a ${typeof value}, and the update differs for them, so nothing was stored`,
-    `Return a ${typeof value}, or use get and put with ifRevision.`,
+    `${name} may be a string or a number, and the result has lost some of its digits, so nothing was stored`,
+    "Return a number, or use get and put with ifRevision.",
   );
+}
+
+function isJson(text: string): boolean {
+  return typedJson(text, JSON_TYPE) !== undefined;
 }

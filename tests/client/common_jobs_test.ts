@@ -239,7 +239,7 @@ test("an update does not guess whether 1.10 is a version", async (keva) => {
   await keva.put("tag", "1.10");
   await assert.rejects(keva.update("tag", (tag) => `${tag}-rc`), { code: "valueInvalid" });
   assert.equal(await keva.update("tag", (n) => (n * 2).toFixed(2)), "2.20");
-  assert.equal(await keva.update("tag", (n) => n.toFixed(1)), "2.2");
+  assert.equal(await keva.update("tag", () => "v3"), "v3");
 });
 
 test("an update may ignore digits, and reports arguments that are likely mistakes", async (keva) => {
@@ -249,10 +249,7 @@ test("an update may ignore digits, and reports arguments that are likely mistake
     await assert.rejects(keva.update("n", () => 1, options as never), { code: "parameterInvalid" });
   }
   await keva.putJson("n", 5);
-  const [{ warn }, warnings] = [console, [] as string[]];
-  console.warn = (text) => warnings.push(text);
-  await keva.update("n", (n) => String(n + 1)).finally(() => console.warn = warn);
-  assert.match(warnings.join(), /stored as a string/);
+  await assert.rejects(keva.update("n", (n) => String(n + 1)), /JSON in a string/);
 });
 
 test("a registration keeps its new value, and leaves a successor alone", async (keva) => {

@@ -48,11 +48,7 @@ test("withLock reports the error of work that has lost its lock", async (keva, w
   await warned(/much later/);
 });
 
-test("update reports every error of its function", async (keva, warned) => {
-  await keva.put("tag", "1.10");
-  const change = (tag: unknown) => typeof tag === "string" ? assert.fail("no text") : `v${tag}`;
-  await assert.rejects(keva.update("tag", change), /no text/);
-
+test("update reports an error of its function that comes after its end", async (keva, warned) => {
   const [late, ending] = [Promise.withResolvers<number>(), new AbortController()];
   const slow = keva.update("n", () => (ending.abort(), late.promise), { signal: ending.signal });
   await assert.rejects(slow, { code: "aborted" });

@@ -59,6 +59,10 @@ function groups(): Record<string, readonly (readonly [what: string, limit: strin
       ],
       ["delimiter of a list", size(l.delimiterBytesMax)],
       ["configuration to import, export or run with", size(l.configurationBytesMax)],
+      [
+        "file that is imported at one revision",
+        `${count(l.importSettingsMax)} settings and ${size(l.importFileBytesMax)}`,
+      ],
       ["leases", `${count(l.leasesMax)}, with ${count(l.leaseItemsMax)} items each`],
       ["idempotency key", size(l.idempotencyKeyBytesMax)],
       [
@@ -68,7 +72,10 @@ function groups(): Record<string, readonly (readonly [what: string, limit: strin
       ],
     ],
     "A transaction": [
-      ["checks and steps", `${count(l.operationsPerCommandMax)}, in a body of the size of a value`],
+      [
+        "checks and steps",
+        `${count(l.transactionOperationsCeiling)}, in a body of ${size(l.transactionBodyBytesMax)}`,
+      ],
       [
         "items read or changed",
         `${count(l.transactionItemsMax)}, and one deleted range of any size`,

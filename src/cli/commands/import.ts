@@ -27,14 +27,7 @@ import {
 } from "../formats/format_option.ts";
 import { type Change, changeLines, compare } from "../formats/import_changes.ts";
 import type { ImportSource, SourceItem } from "../formats/import_changes.ts";
-import {
-  checkFitsOneRevision,
-  exceededQuota,
-  MAY_BE_STORED,
-  needsParts,
-  storeAtOnce,
-  storeInParts,
-} from "../formats/import_store.ts";
+import { checkFitsOneRevision, exceededQuota, needsParts, store } from "../formats/import_store.ts";
 import { Losses, lossyOption } from "../formats/losses.ts";
 import { ItemImporter } from "../formats/item_importer.ts";
 import {
@@ -292,7 +285,6 @@ async function importChanges(
   if (dryRun) return;
   const typeOf = ({ key, contentType }: SourceItem) =>
     source.namesTypes || coversKey(permissions.read, key) ? contentType : undefined;
-  const store = inParts ? storeInParts : storeAtOnce;
   const revisions: number[] = [];
   const progress = { revisions, isInDoubt: false };
   const scope = fits ? undoScopeOf(plan, { prefix }, { areKeysReadable: unseen === 0 }) : "none";
@@ -300,8 +292,8 @@ async function importChanges(
   const doubtful = () => inDoubt(writesAt(revisions), plan);
   await runInterruptibly(
     context,
-    inParts ? PARTLY_STORED : MAY_BE_STORED,
-    (signal) => store(client, difference, { signal, progress, asJob, quotas, typeOf }),
+    PARTLY_STORED,
+    (signal) => store(client, difference, { signal, progress, asJob, quotas, inParts, typeOf }),
     { beforeExit: () => printUndo(context, target, doubtful()) },
   ).catch((error) => {
     throw withUndo(error, target, progress.isInDoubt ? doubtful() : writesAt(revisions));

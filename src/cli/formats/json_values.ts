@@ -1,6 +1,6 @@
 /** Reads a sequence of JSON values. Each is on one line, or formatted over several lines. */
 
-import { usageError } from "../../base/mod.ts";
+import { type JsonFault, jsonFault, usageError } from "../../base/mod.ts";
 import type { Line } from "../io/lines.ts";
 
 export type JsonValueWithLineNumber = {
@@ -29,18 +29,21 @@ export async function* readJsonValues(
     length += line.text.length;
     depth += bracketsLeftOpen(line.text);
     if (depth > 0 && length <= lengthMax) continue;
-    yield await complete(open);
+    yield complete(open);
     [open, depth, length] = [[], 0, 0];
   }
-  if (open.length > 0) yield await complete(open);
+  if (open.length > 0) yield complete(open);
 }
 
-async function complete(lines: readonly Line[]): Promise<JsonValueWithLineNumber> {
+function complete(lines: readonly Line[]): JsonValueWithLineNumber {
   const text = lines.map((line) => line.text).join("\n");
   const value = parsed(text);
   if (value !== undefined) return { line: lines[0]?.number ?? 1, value };
-  const fault = await faultIn(text);
-  throw usageError(`line ${lines[fault.line - 1]?.number}: ${fault.reason}`);
+  // The line end shows a string that is not closed.
+  const whole = bracketsLeftOpen(lines.at(-1)?.text ?? "") === -Infinity ? `${text}\n` : text;
+  const fault = jsonFault(whole) as JsonFault;
+  const line = lines[whole.slice(0, fault.offset).split("\n").length - 1];
+  throw usageError(`line ${line?.number}: it is not valid JSON: ${reasonAt(whole, fault)}`);
 }
 
 /** Undefined if the text is not valid JSON. */
@@ -78,28 +81,13 @@ function endOfString(line: string, start: number): number {
   return -1;
 }
 
-type TextPosition = { readonly line: number; readonly column: number; readonly offset: number };
-type Fault = { readonly line: number; readonly reason: string };
-
-/** Finds the line and the reason of an error, which `JSON.parse` does not always report. */
-async function faultIn(text: string): Promise<Fault> {
-  const { parse } = await import("@humanwhocodes/momoa");
-  const broken = text.split("\n").findIndex((line) => bracketsLeftOpen(line) === -Infinity) + 1;
-  try {
-    parse(text, { mode: "json" });
-  } catch (error) {
-    const { message, line, column, offset } = error as Error & TextPosition;
-    const isAtEnd = message.startsWith("Unexpected end") || /^[{[]\s*$/.test(text.slice(offset));
-    const reason = isAtEnd ? "it is incomplete" : reasonAt(text, { line, column, offset });
-    if (broken === 0 || line < broken) return { line, reason: `it is not valid JSON: ${reason}` };
+function reasonAt(text: string, { offset, text: unexpected }: JsonFault): string {
+  if (offset === text.length) return "it is incomplete";
+  if (text.charAt(offset) < " ") {
+    return "a string does not end on its line; write line ends and tabs in it as \\n and \\t";
   }
-  const reason = "a string does not end on its line; write line ends and tabs in it as \\n and \\t";
-  return { line: broken, reason: `it is not valid JSON: ${reason}` };
-}
-
-function reasonAt(text: string, { column, offset }: TextPosition): string {
-  const char = String.fromCodePoint(text.codePointAt(offset) ?? 0);
-  const isAfterComma = /,\s*$/.test(text.slice(0, offset)) && /[\]}]/.test(char);
-  if (isAfterComma) return `there is a comma before the closing ${char}`;
-  return `unexpected ${char} at column ${column}`;
+  const isAfterComma = /,\s*$/.test(text.slice(0, offset)) && /[\]}]/.test(text.charAt(offset));
+  return isAfterComma
+    ? `there is a comma before the closing ${text[offset]}`
+    : unexpected.replace(/line \d+, /, "");
 }

@@ -54,15 +54,15 @@ Deno.test("jsonValues() reads values on one line or several, in any encoding", a
 
 Deno.test("jsonValues() reports the line and the reason of invalid JSON", async () => {
   const cases: [string | Uint8Array, RegExp][] = [
-    ["{}\n\nkey=value\n", /^line 3: it is not valid JSON: unexpected k at column 1$/],
+    ["{}\n\nkey=value\n", /^line 3: it is not valid JSON: unexpected "k" in column 1$/],
     ['{"then": [\n\n  {"a": 1},\n]}', /^line 4: .* comma before the closing \]$/],
-    ['{\n"a": 1\n"b": 2\n}', /^line 3: .*: unexpected " at column 1$/],
-    ['{"a": “b”}', /^line 1: .*: unexpected “ at column 7$/],
-    ["{}\r\r{a}\r", /^line 3: .* unexpected a at column 2$/],
+    ['{\n"a": 1\n"b": 2\n}', /^line 3: .*: unexpected "\\"" in column 1$/],
+    ['{"a": “b”}', /^line 1: .*: unexpected "“" in column 7$/],
+    ["{}\r\r{a}\r", /^line 3: .* unexpected "a" in column 2$/],
     ['{}\n{"a": 1', /^line 2: .* is incomplete$/],
     ['{}\n{"a": "b\nc"}', /^line 2: .* in it as \\n and \\t$/],
     ['{}\n{"a": "b\tc"}', /^line 2: .* in it as \\n and \\t$/],
-    ['{"a": 1}}', /^line 1: .* unexpected }/],
+    ['{"a": 1}}', /^line 1: .* unexpected "}"/],
     [Uint8Array.of(0x1f, 0x8b, 8, 0, 0), /^it is compressed; unpack it first, .*gunzip$/],
     [utf16("\ufeff{}", true).subarray(0, 5), /^it looks like UTF-16, but is damaged/],
     [Uint8Array.of(10, 0x22, 0xe9, 0x22), /^line 2 is not UTF-8 text; save it as UTF-8$/],
@@ -76,6 +76,6 @@ Deno.test("jsonValues() refuses a value that exceeds the limit", async () => {
   const rest = `{"a": "${"b".repeat(90)}"}\n`.repeat(50);
   await assert.rejects(
     read(`{"a": [\n${rest}`, 500),
-    /^CommandError: line 3: .* unexpected {/,
+    /^CommandError: line 3: .* unexpected "{"/,
   );
 });
