@@ -47,7 +47,7 @@ export type JsonBody<T> = {
   /** The most JSON values, by default `limits.jsonValuesMax`. */
   readonly valuesMax?: number;
   /** Validates the body. It receives the decoded JSON, or the reason why decoding failed. */
-  readonly parse: (json: Result<unknown, string>) => Parsed<T>;
+  readonly parse: (json: Result<unknown, string>, turns: Pauser) => Parsed<T> | Promise<Parsed<T>>;
 };
 
 export type RouteCallContext<Key = Uint8Array, Query = unknown, Body = unknown> = {
@@ -153,10 +153,11 @@ async function parseBody<T>(
   bytes: Uint8Array,
   turns: Pauser,
 ): Promise<Parsed<T>> {
-  const body = parse(
+  const body = await parse(
     bytes.length > bytesMax
       ? err("It is too long.")
       : await parseJsonBody(bytes, turns, { valuesMax }),
+    turns,
   );
   await yieldIfBodyIsLarge(bytes, turns);
   return body;

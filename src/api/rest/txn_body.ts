@@ -18,6 +18,7 @@ import {
   checkOperationCount,
   type KeyCheck,
   type Lifetime,
+  type Pauser,
   type StepRequest,
   type TransactRequest,
 } from "../../service/mod.ts";
@@ -66,13 +67,16 @@ const stepSchema = () =>
     z.strictObject({ op: z.literal("append"), ...key(), ...value() }),
   ]);
 
-export const transactionSchema = z.lazy(() =>
+const listsOf = (check: z.ZodType, step: z.ZodType) =>
   z.strictObject({
-    checks: z.array(checkSchema()).default([]),
-    then: z.array(stepSchema()).default([]),
-    else: z.array(stepSchema()).default([]),
-  })
-);
+    checks: z.array(check).default([]),
+    then: z.array(step).default([]),
+    else: z.array(step).default([]),
+  });
+
+const [anyCheck, anyStep] = [z.lazy(checkSchema), z.lazy(stepSchema)];
+const anyLists = z.lazy(() => listsOf(z.unknown(), z.unknown()));
+export const transactionSchema = z.lazy(() => listsOf(checkSchema(), stepSchema()));
 
 type JsonCheck = z.infer<ReturnType<typeof checkSchema>>;
 type JsonStep = z.infer<ReturnType<typeof stepSchema>>;
@@ -80,50 +84,46 @@ type JsonStep = z.infer<ReturnType<typeof stepSchema>>;
 /** Error details are cut to this length, because some of Zod's messages are very long. */
 const DETAIL_CHARS_MAX = 300;
 
+/** Other requests are served after so many checks or steps are validated. */
+const OPERATIONS_PER_TURN = 256;
+
 /** Thrown while a field is decoded, and caught in this file. */
 class InvalidField extends Error {}
 
 type Fields = Readonly<Record<string, unknown>>;
 
-export function parseTransactRequest(json: unknown): Result<TransactRequest, HttpError> {
-  const tooMany = checkOperationCount(countOf(json));
-  if (tooMany !== null) return err(tooMany);
-  const parsed = transactionSchema.safeParse(json);
-  if (!parsed.success) {
-    const { path, message } = parsed.error.issues[0] ?? { path: [], message: "" };
-    return invalid(`${placeOf(path)}: ${message}`);
-  }
-  const { checks, then, else: otherwise } = parsed.data;
+export async function parseTransactRequest(
+  json: unknown,
+  turns: Pauser,
+): Promise<Result<TransactRequest, HttpError>> {
+  let place: PropertyKey[] = [];
+  const parse = <T>(schema: z.ZodType<T>, given: unknown): T => {
+    const { data, error } = schema.safeParse(given);
+    const [issue] = error?.issues ?? [];
+    if (issue === undefined) return data as T;
+    place.push(...issue.path);
+    throw new InvalidField(issue.message);
+  };
   try {
-    return ok({
-      checks: each("checks", checks, checkOf),
-      steps: each("then", then, stepOf),
-      elseSteps: each("else", otherwise, stepOf),
-    });
+    const lists = parse(anyLists, json);
+    const tooMany = checkOperationCount(
+      lists.checks.length + lists.then.length + lists.else.length,
+    );
+    if (tooMany !== null) return err(tooMany);
+    const [checks, steps, elseSteps]: [KeyCheck[], StepRequest[], StepRequest[]] = [[], [], []];
+    for (const name of ["checks", "then", "else"] as const) {
+      for (const [at, one] of lists[name].entries()) {
+        if ((at + 1) % OPERATIONS_PER_TURN === 0) await turns.pause();
+        place = [name, at];
+        if (name === "checks") checks.push(checkOf(parse(anyCheck, one)));
+        else (name === "then" ? steps : elseSteps).push(stepOf(parse(anyStep, one)));
+      }
+    }
+    return ok({ checks, steps, elseSteps });
   } catch (error) {
-    if (error instanceof InvalidField) return invalid(error.message);
+    if (error instanceof InvalidField) return invalid(`${placeOf(place)}: ${error.message}`);
     throw error;
   }
-}
-
-/** Counts checks and steps before validation, because Zod is slow on very long lists. */
-function countOf(json: unknown): number {
-  if (typeof json !== "object" || json === null) return 0;
-  const lists = ["checks", "then", "else"].map((name) => (json as Fields)[name]);
-  return lists.reduce<number>((sum, list) => sum + (Array.isArray(list) ? list.length : 0), 0);
-}
-
-function each<T, U>(list: string, operations: readonly T[], decode: (one: T) => U): U[] {
-  return operations.map((operation, position) => {
-    try {
-      return decode(operation);
-    } catch (error) {
-      if (error instanceof InvalidField) {
-        throw new InvalidField(`${list}[${position}]: ${error.message}`);
-      }
-      throw error;
-    }
-  });
 }
 
 function checkOf(check: JsonCheck): KeyCheck {

@@ -75,8 +75,8 @@ export const transactRoute: Route = defineRoute({
       ],
       else: [{ op: "get", key: "lock" }, { op: "delete-range", prefix: "tmp/" }],
     },
-    parse: (json) =>
-      json.ok ? parseTransactRequest(json.value) : err(refusal("bodyInvalid", json.error)),
+    parse: (json, turns) =>
+      json.ok ? parseTransactRequest(json.value, turns) : err(refusal("bodyInvalid", json.error)),
   },
   responses: success("One of the branches was done.", json(answer)),
   errors: [

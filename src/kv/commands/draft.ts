@@ -136,15 +136,18 @@ export class TransactionDraft {
     this.#bytesRead += bytes;
   }
 
-  get(key: Uint8Array): DraftItem | null {
+  /** A caller that has the key as Latin-1 text saves its conversion by passing it. */
+  get(key: Uint8Array, text?: string): DraftItem | null {
     this.#items++;
-    return this.peek(key);
+    return this.peek(key, text);
   }
 
   /** Like `get`, for an item that the same step counts anyway. */
-  peek(key: Uint8Array): DraftItem | null {
+  peek(key: Uint8Array, text?: string): DraftItem | null {
     this.#flushDeleted();
-    const changed = this.#changed.size === 0 ? undefined : this.#changed.get(latin1Text(key));
+    const changed = this.#changed.size === 0
+      ? undefined
+      : this.#changed.get(text ?? latin1Text(key));
     if (changed !== undefined) return changed;
     return this.cleared && isInRange(key, this.cleared) ? null : this.before.find(key) ?? null;
   }
@@ -187,10 +190,11 @@ export class TransactionDraft {
   put(put: Put): DraftItem | null {
     const { key, value, contentType, lifetime } = put;
     const { revision } = this;
-    const previous = this.get(key);
+    const text = latin1Text(key);
+    const previous = this.get(key, text);
     const counts = previous && versionAfterRewrite(previous, revision);
     const isRewritten = counts !== null && counts.version > 1;
-    this.#changed.set(latin1Text(key), {
+    this.#changed.set(text, {
       value,
       contentType,
       revision,
@@ -206,9 +210,10 @@ export class TransactionDraft {
 
   /** Plans to delete the item under `key`, and returns it. */
   delete(key: Uint8Array): DraftItem | null {
-    const previous = this.get(key);
+    const text = latin1Text(key);
+    const previous = this.get(key, text);
     if (previous === null) return null;
-    this.#changed.set(latin1Text(key), null);
+    this.#changed.set(text, null);
     this.mutations.push({ kind: "delete", key });
     return previous;
   }
