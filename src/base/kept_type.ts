@@ -5,7 +5,7 @@
  * level. With other results, nodes would diverge, and backups would replay differently.
  */
 
-import { fromUtf8 } from "./bytes.ts";
+import { fromUtf8, latin1Text } from "./bytes.ts";
 import { U64_CONTENT_TYPE, V8_CONTENT_TYPE } from "./deno_values.ts";
 import { printedKey } from "./printed.ts";
 import { err, ok, type Result } from "./result.ts";
@@ -15,6 +15,11 @@ export type TypedBytes = { readonly value: Uint8Array; readonly contentType: str
 
 /** What programs get for a typed value. A date is a string to them. */
 export type ValueKind = "boolean" | "number" | "string" | "list" | "object" | "null";
+/** The kinds for which a write can be refused. Any text can take the place of a string. */
+export type StrictKind = Exclude<ValueKind, "string">;
+
+/** {@link keptType} needs no more of the former value, so that a long one costs nothing to replace. */
+export const FORMER_BYTES_MAX = 4_096;
 
 const KINDS: Readonly<Record<string, ValueKind>> = {
   '"': "string",
@@ -28,11 +33,24 @@ const KINDS: Readonly<Record<string, ValueKind>> = {
 /** What writers send when they have chosen nothing. */
 const DEFAULT_TYPE = /^(text\/plain|application\/(octet-stream|x-www-form-urlencoded))?\s*(;|$)/i;
 
-/** Undefined if programs get the value as text or bytes. */
-export function kindOf({ value, contentType }: TypedBytes): ValueKind | undefined {
+/** The value in JSON. Undefined if programs get it as text or bytes. */
+export function jsonOfStored({ value, contentType }: TypedBytes): string | undefined {
   const text = syntaxOf(contentType) && fromUtf8(value);
-  const json = text?.ok ? typedJson(text.value, contentType) : undefined;
+  return text?.ok ? typedJson(text.value, contentType) : undefined;
+}
+
+/** Undefined if programs get the value as text or bytes. */
+export function kindOf(stored: TypedBytes): ValueKind | undefined {
+  const json = jsonOfStored(stored);
   return json === undefined ? undefined : KINDS[json.charAt(0)] ?? "number";
+}
+
+/** A long value is known by its first bracket, unless it is a file of YAML or TOML. */
+function formerKindOf({ value, contentType }: TypedBytes): ValueKind | undefined {
+  if (value.length < FORMER_BYTES_MAX) return kindOf({ value, contentType });
+  const start = latin1Text(value, 0, FORMER_BYTES_MAX);
+  const isValue = isJsonType(contentType) || (syntaxOf(contentType) && !start.includes("\n"));
+  return isValue ? KINDS[/^\s*([[{])/.exec(start)?.[1] ?? ""] : undefined;
 }
 
 /** `former` if the value can have that type. Otherwise the default type that comes with it. */
@@ -43,25 +61,26 @@ export function fittingType(former: string, { value, contentType }: TypedBytes):
 }
 
 /** Like {@link fittingType}, but fails with the kind of the former value if the new one has another. */
-export function keptType(former: TypedBytes, next: TypedBytes): Result<string, ValueKind> {
-  const before = kindOf(former);
+export function keptType(former: TypedBytes, next: TypedBytes): Result<string, StrictKind> {
+  const before = formerKindOf(former);
   if (before === undefined) return ok(fittingType(former.contentType, next));
   const after = kindOf({ value: next.value, contentType: former.contentType });
   if (after === before) return ok(former.contentType);
-  // A placeholder may get text. But only its writer knows whether 007 or false is text too.
-  return before === "null" && after === undefined ? ok(next.contentType) : err(before);
+  // Text may fill a placeholder too. But only its writer knows whether 007 or false is text.
+  const takesText = before === "string" || (before === "null" && after === undefined);
+  return takesText ? ok(next.contentType) : err(before);
 }
 
-const KIND_TEXTS: Readonly<Record<ValueKind, string>> = {
+const KIND_TEXTS: Readonly<Record<StrictKind, string>> = {
   boolean: "a boolean such as true",
   number: "a number such as 1.5",
-  string: 'a date, or JSON such as "a"',
   list: 'a list such as ["a", 1]',
   object: 'an object such as {"a": 1}',
-  null: "null, which has no type",
+  null: "null, so it is open whether the new value is text",
 };
 
 /** It quotes no value, which may be secret. */
-export function typeMismatchText(key: Uint8Array, kind: ValueKind): string {
-  return `${printedKey(key)} holds ${KIND_TEXTS[kind]}, and the new value does not fit that`;
+export function typeMismatchText(key: Uint8Array, kind: StrictKind): string {
+  const holds = `${printedKey(key)} holds ${KIND_TEXTS[kind]}`;
+  return kind === "null" ? holds : `${holds}, and the new value does not fit that`;
 }

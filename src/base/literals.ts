@@ -40,17 +40,21 @@ const UNCLEAR_IN_YAML = [
   /^[+-]?\d[\d_]*(:[0-5]?\d)+(\.[\d_]*)?$/,
 ];
 
+const KINDS = ["null", "boolean", "notFinite", "time", "number"] as const;
+const PLAIN_INTEGER = /^(0|[1-9]\d*)$/;
 /** Converting a longer hexadecimal number would block a node. */
 const LITERAL_LENGTH_MAX = 1_000;
 
 /** Undefined if the text is no literal. */
 export function literalOf(text: string, syntax: Syntax): Literal | undefined {
   if (syntax !== "json" && text.length > LITERAL_LENGTH_MAX) return undefined;
+  // Long lists are mostly of such numbers, and a node parses them while it applies a write.
+  if (PLAIN_INTEGER.test(text)) return { kind: "number", json: text };
   if (syntax === "yaml" && UNCLEAR_IN_YAML.some((pattern) => pattern.test(text))) {
     return { kind: "unclear" };
   }
-  const found = Object.entries(PATTERNS[syntax]).find(([, pattern]) => pattern.test(text));
-  const kind = found?.[0] as Literal["kind"] | undefined;
+  const patterns: Readonly<Record<string, RegExp>> = PATTERNS[syntax];
+  const kind = KINDS.find((one) => patterns[one]?.test(text));
   if (kind === "null") return { kind, json: "null" };
   if (kind === "boolean") return { kind, json: text.toLowerCase() };
   return kind === "number" ? { kind, json: jsonNumber(text) } : kind && { kind };

@@ -54,6 +54,7 @@ export {
   CONFLICT_RULES,
   type ConflictRule,
   isLockKey,
+  isRunRecord,
   jobFrom,
   KEPT_REASONS,
   type KeptReason,
@@ -61,7 +62,6 @@ export {
   revertActionOf,
 } from "./reverts.ts";
 export { asFolder, NAME_DEPTH_MAX, NameTree } from "./name_tree.ts";
-export { isRunRecord, RUN_RECORDS } from "./run_records.ts";
 export { type JsonFault, jsonFault } from "./json_fault.ts";
 export * from "./kept_type.ts";
 export * from "./line_value.ts";

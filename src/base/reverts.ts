@@ -47,8 +47,18 @@ export function revertActionOf(
 
 /** The key of a lock or of a candidate in an election ends with the id of its lease. */
 export function isLockKey(key: Uint8Array, lease: Item["lease"]): boolean {
+  if (isRunRecord(key)) return true;
   const id = typeof lease === "string" ? BigInt.asIntN(64, BigInt(`0x${lease}`)) : lease;
   return id !== undefined && latin1Text(key).endsWith(`/${id.toString(16)}`);
+}
+
+/**
+ * A job that runs once per period records a successful run as `NAME/.done/LEASE`. That is under the
+ * lock's prefix, so it needs no further permission, but it is no part of the queue. Its copy from an
+ * export has no lease, and counts too.
+ */
+export function isRunRecord(key: Uint8Array): boolean {
+  return /\/\.done\/[\da-f]+$/.test(latin1Text(key));
 }
 
 /** Makes a job from four random bytes. Neither all zeros nor all ones is a job. */

@@ -16,7 +16,7 @@ const OWN_ADVICE = new Map([
   ["conditionFailed", "Read the key again."],
   [
     "typeMismatch",
-    "Correct it, or change the type with --content-type text/plain or application/json.",
+    "Correct it, or name another type, as with keva put --content-type text/plain or application/json.",
   ],
 ]);
 

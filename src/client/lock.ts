@@ -274,9 +274,9 @@ async function readQueue(
   const [queue, onPartial] = [[] as Listed[], refusePartial(prefix)];
   let data: Listed | undefined;
   for await (const item of client.list({ ...options, prefix, onPartial, versions: true })) {
-    if (item.lease !== undefined) {
-      if (!isRunRecord(item.key, item.lease)) queue.push(item);
-    } else if (createdAt(item) < until) throw dataInQueue(item, prefix);
+    if (isRunRecord(item.key)) continue;
+    if (item.lease !== undefined || isContender(item)) queue.push(item);
+    else if (createdAt(item) < until) throw dataInQueue(item, prefix);
     else if (data === undefined || createdAt(item) < createdAt(data)) data = item;
   }
   return queue.concat(data ?? []).sort((a, b) => createdAt(a) - createdAt(b));
@@ -285,12 +285,17 @@ async function readQueue(
 /** Tells the keys that do not go with any contender, because they are not on the lease of one. */
 function isDataIn(queue: readonly Listed[]): (item: Listed) => boolean {
   const leases = new Set(queue.filter(isContender).map(({ lease }) => lease));
-  return ({ lease }) => !leases.has(lease);
+  return (item) => !isContender(item) && (item.lease === undefined || !leases.has(item.lease));
 }
 
-/** The elections of the npm package etcd3 write the id of the lease in decimal. */
-function isContender({ key, lease }: Listed): boolean {
-  if (lease === undefined) return false;
+/**
+ * The elections of the npm package etcd3 write the id of the lease in decimal. The copy of a
+ * contender from an export has an expiry time in place of its lease.
+ */
+function isContender({ key, lease, expiresMs }: Listed): boolean {
+  if (lease === undefined) {
+    return expiresMs !== undefined && /\/[\da-f]{12,}$/.test(latin1Text(key));
+  }
   return isLockKey(key, lease) || latin1Text(key).endsWith(`/${BigInt(`0x${lease}`)}`);
 }
 

@@ -1,6 +1,6 @@
 /** Decides, under the lock of a job, whether the job has run in this period. */
 
-import { concat, isRunRecord, printedKey, RUN_RECORDS, utf8 } from "../base/mod.ts";
+import { concat, isRunRecord, printedKey, utf8 } from "../base/mod.ts";
 import { pause } from "./deadline.ts";
 import { invalidArgument, KevaError } from "./error.ts";
 import { Stopwatch } from "./kept_lease.ts";
@@ -38,7 +38,7 @@ export class Period {
     }
     this.#client = client;
     this.#name = name;
-    this.#prefix = concat([name, utf8(RUN_RECORDS)]);
+    this.#prefix = concat([name, utf8("/.done/")]);
     const earlyMs = periodMs >= SUMMER_TIME.periodMsMin ? SUMMER_TIME.earlyMs : 0;
     this.#spanMs = periodMs - Math.max(periodMs * EARLY_SHARE, earlyMs);
   }
@@ -50,7 +50,7 @@ export class Period {
       this.#calledMs = expiresMs - ttlMs - this.#sinceCall.elapsedMs;
       for await (const item of this.#client.list({ prefix: this.#prefix, values: true })) {
         const ranMs = Date.parse(new TextDecoder().decode(item.value));
-        if (isRunRecord(item.key, item.lease) && this.#calledMs < ranMs + this.#spanMs) return true;
+        if (isRunRecord(item.key) && this.#calledMs < ranMs + this.#spanMs) return true;
       }
       return false;
     });

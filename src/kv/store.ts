@@ -18,6 +18,7 @@ import {
   EMPTY,
   err,
   ETCD_API_FORMAT_LEVEL,
+  FORMER_BYTES_MAX,
   type Hash,
   invariant,
   KEPT_TYPES_FORMAT_LEVEL,
@@ -644,7 +645,11 @@ export class KvState {
     let { mutations } = write;
     for (const [step, put] of write.mutations.entries()) {
       if (put.kind !== "put" || put.keepsType === undefined) continue;
-      const typed = withKeptType(put, this.find(put.key), (item) => values.get(item));
+      const typed = withKeptType(
+        put,
+        this.find(put.key),
+        (item) => values.get(item, FORMER_BYTES_MAX),
+      );
       if (!typed.ok) return err({ kind: "stepFailed", isElse: false, step, reason: typed.error });
       if (typed.value !== put) mutations = mutations.with(step, typed.value);
     }

@@ -6,7 +6,7 @@
  * versions and must not change.
  */
 
-import type { Account, ValueKind } from "../base/mod.ts";
+import type { Account, StrictKind } from "../base/mod.ts";
 import type { Place } from "../values/mod.ts";
 
 /** The index of the log entry that wrote an item. 0 means that there is no item. */
@@ -360,7 +360,7 @@ export type StepFailure =
   /** More than `limits.transactionResultBytesMax` bytes were read. */
   | "resultsTooLong"
   /** The step names no type, and the key has a value of this kind, which the new one is not. */
-  | ValueKind;
+  | StrictKind;
 
 /** The outcome of a command, which is the same on all nodes. */
 export type Outcome =

@@ -1,6 +1,6 @@
 /** What the service adds to the state machine's rule for puts that name no content type. */
 
-import { err, ok, type Result, typeMismatchText, type ValueKind } from "../base/mod.ts";
+import { err, ok, type Result, type StrictKind, typeMismatchText } from "../base/mod.ts";
 import {
   type Command,
   type KvState,
@@ -12,7 +12,7 @@ import {
 } from "../kv/mod.ts";
 import { refusal, type ServiceError } from "./errors.ts";
 
-export function typeMismatch(key: Uint8Array, kind: ValueKind): ServiceError {
+export function typeMismatch(key: Uint8Array, kind: StrictKind): ServiceError {
   return refusal("typeMismatch", `${typeMismatchText(key, kind)}.`);
 }
 
@@ -21,7 +21,9 @@ export function withLocalTypes(command: Command, state: KvState): Result<Command
   let refused: ServiceError | undefined;
   const typed = mapPuts(command, (put) => {
     const former = state.find(put.key);
-    const value = former && put.keepsType === "always" && state.values.readNow(former);
+    // In a transaction, the put may never run, or follow a step that changes the type.
+    const value = former && put.keepsType === "always" && "mutations" in command &&
+      state.values.readNow(former);
     const kept = withKeptType(value ? put : lenient(put), former, () => value as Uint8Array);
     if (!kept.ok) refused ??= typeMismatch(put.key, kept.error);
     return plain(kept.ok ? kept.value : put);

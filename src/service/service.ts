@@ -15,7 +15,7 @@ import {
   pollUntil,
   Pool,
   type Result,
-  type ValueKind,
+  type StrictKind,
 } from "../base/mod.ts";
 import type { Replica } from "../node/mod.ts";
 import {
@@ -729,7 +729,7 @@ export class Service {
       return ok({ revision, existed: existed[0] === true, ...replayed });
     }
     if (outcome.kind === "stepFailed") {
-      return err({ ...typeMismatch(mutation.key, outcome.reason as ValueKind), ...replayed });
+      return err({ ...typeMismatch(mutation.key, outcome.reason as StrictKind), ...replayed });
     }
     assert(outcome.kind === "checkFailed", "a write of a key adds no record");
     return err({ ...conditionFailed(outcome.revision), ...replayed });

@@ -249,7 +249,7 @@ test("an update may ignore digits, and reports arguments that are likely mistake
     await assert.rejects(keva.update("n", () => 1, options as never), { code: "parameterInvalid" });
   }
   await keva.putJson("n", 5);
-  await assert.rejects(keva.update("n", (n) => String(n + 1)), /JSON in a string/);
+  await assert.rejects(keva.update("n", (n) => String(Number(n) + 1)), /JSON in a string/);
 });
 
 test("a registration keeps its new value, and leaves a successor alone", async (keva) => {

@@ -191,8 +191,7 @@ clusterTest(
     await edit("debug", "Flase");
     await visit.button("Save").click();
     await visit.sees("app/debug holds a boolean");
-    await visit.page.getByLabel("Content type").fill("text/plain");
-    await visit.button("Save").click();
+    await visit.button("Save as application/yaml anyway").click();
     await visit.sees("Flase", ".short-value");
     await edit("ports", "[80,\n443,,]");
     await visit.button("Save").click();

@@ -85,7 +85,8 @@ export function editCommand(context: Context) {
           ...connectionWords(flags),
         ].join(" ");
       try {
-        const { revision } = await client.put(key, value, putOptions(item));
+        const text = fromUtf8(value);
+        const { revision } = await client.put(key, text.ok ? text.value : value, putOptions(item));
         draft.remove();
         context.stdout.write(`stored at revision ${revision}\n`);
       } catch (error) {
@@ -96,7 +97,10 @@ export function editCommand(context: Context) {
             "edited it, so nothing was stored"
           : describeError(error, false).text;
         const command = putCommand(isConflict ? error.revision : item?.revision);
-        throw new CommandError(`${reason}\n${kept}; to store it:\n  ${command}`);
+        const how = error.code === "typeMismatch"
+          ? "correct it or add the type here"
+          : "to store it";
+        throw new CommandError(`${reason}\n${kept}; ${how}:\n  ${command}`);
       }
     });
 }

@@ -1,7 +1,14 @@
 /** `keva export`: writes items as lines of JSON, or as configuration. */
 
 import { Argument } from "@commander-js/extra-typings";
-import { asFolder, CommandError, DiskError, printableText, usageError } from "../../base/mod.ts";
+import {
+  asFolder,
+  CommandError,
+  DiskError,
+  isLockKey,
+  printableText,
+  usageError,
+} from "../../base/mod.ts";
 import { type Consistency, type KevaClient, KevaError, type Moment } from "../../client/mod.ts";
 import { isStandardOutput } from "../../host/mod.ts";
 import type { Context } from "../context.ts";
@@ -12,6 +19,7 @@ import {
   formatOption,
   numberedListsOption,
 } from "../formats/format_option.ts";
+import type { ExportedItem } from "../formats/item_line.ts";
 import { type ItemSink, openSink, type SinkOptions } from "../formats/item_sink.ts";
 import { lossyOption } from "../formats/losses.ts";
 import { cannotWrite } from "../formats/output.ts";
@@ -187,6 +195,14 @@ function leaseEnds({ context, consistency }: Job, keva: KevaClient): LeaseEnd {
   });
 }
 
+async function add(item: ExportedItem, job: Job, leaseEnd: LeaseEnd): Promise<void> {
+  const [{ key, value, lease }, hasItems] = [item, job.format === "jsonl"];
+  checkNoOtherFolder(key, job);
+  if (!hasItems && isLockKey(key, lease)) return;
+  await job.sink.add(lease && hasItems ? { ...item, ...await leaseEnd(lease) } : item);
+  job.counter.add(key.length + value.length);
+}
+
 /**
  * Writes all items and returns their revision, or null if the caller may not watch them all. The
  * initial items of a watch are one state, and unlike the pages of a list they need no history.
@@ -201,17 +217,13 @@ async function writeWatched(keva: KevaClient, job: Job): Promise<number | null> 
 }
 
 async function writeInitialItems(keva: KevaClient, job: Job): Promise<number> {
-  const { prefix, consistency, format, sink, counter, signal } = job;
+  const { prefix, consistency, sink, counter, signal } = job;
   let leaseEnd = leaseEnds(job, keva);
   const onPartial = failIfPartial(prefix);
   for await (const event of keva.watch({ prefix, initial: true, consistency, signal, onPartial })) {
     if (event.kind === "synced") return event.revision;
-    if (event.kind === "put") {
-      checkNoOtherFolder(event.key, job);
-      const end = event.lease && format === "jsonl" ? await leaseEnd(event.lease) : {};
-      await sink.add({ ...event, ...end });
-      counter.add(event.key.length + event.value.length);
-    } else if (event.kind === "reset") {
+    if (event.kind === "put") await add(event, job, leaseEnd);
+    else if (event.kind === "reset") {
       if (!sink.restart()) throw new CommandError("the connection broke; run it again");
       leaseEnd = leaseEnds(job, keva); // the new state may have newer leases
       counter.items = counter.bytes = 0;
@@ -222,17 +234,14 @@ async function writeInitialItems(keva: KevaClient, job: Job): Promise<number> {
 
 /** Writes the items of a moment, or of now, and returns their revision. It needs only `read`. */
 async function writeListed(keva: KevaClient, at: Moment | undefined, job: Job): Promise<number> {
-  const { prefix, consistency, format, sink, counter, signal } = job;
+  const { prefix, consistency, signal } = job;
   const leaseEnd = leaseEnds(job, keva);
   const onPartial = failUnlessAccepted(prefix, job);
   const revision = await keva.revision({ at, signal, consistency });
   for await (
     const item of keva.list({ prefix, revision, consistency, values: true, signal, onPartial })
   ) {
-    checkNoOtherFolder(item.key, job);
-    const end = item.lease && format === "jsonl" ? await leaseEnd(item.lease) : {};
-    await sink.add({ ...item, value: item.value as Uint8Array, ...end });
-    counter.add(item.key.length + item.bytes);
+    await add({ ...item, value: item.value as Uint8Array }, job, leaseEnd);
   }
   return revision;
 }

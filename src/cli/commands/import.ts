@@ -283,8 +283,8 @@ async function importChanges(
     changes.reduce((sum, one) => sum + historyBytesOf(one.key, one.replacedBytes), 0),
   );
   if (dryRun) return;
-  const typeOf = ({ key, contentType }: SourceItem) =>
-    source.namesTypes || coversKey(permissions.read, key) ? contentType : undefined;
+  const typeOf = ({ key, contentType, isUntyped }: SourceItem) =>
+    !isUntyped || coversKey(permissions.read, key) ? contentType : undefined;
   const revisions: number[] = [];
   const progress = { revisions, isInDoubt: false };
   const scope = fits ? undoScopeOf(plan, { prefix }, { areKeysReadable: unseen === 0 }) : "none";
@@ -356,7 +356,17 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
     if (about.expiresMs !== undefined && await hasLease(client, key)) return held++;
     // It would be deleted at once, and with it the item that its key has now.
     if ((about.expiresMs ?? Infinity) <= context.ports.clock.wallTime()) return expired++;
-    if (dryRun) return items.push({ key, value, ...about, place });
+    if (dryRun) {
+      const { contentType = "application/octet-stream" } = about;
+      return items.push({
+        key,
+        value,
+        ...about,
+        contentType,
+        isUntyped: about.contentType === undefined,
+        place,
+      });
+    }
     folder = sharedFolder(folder ?? key, key);
     leased ||= about.lease !== undefined;
     plan = await (planning ??= planUndo(context, client));
@@ -401,10 +411,10 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
   if (dryRun) {
     const stored = await withoutEndedLeases(client, items);
     warnOfEndedLeases(context, items.length - stored.length);
+    const { retyped } = await import("../formats/configuration.ts");
     const source: ImportSource = {
       items: stored,
-      replacementOf: (_, item) => item,
-      namesTypes: true,
+      replacementOf: (former, item) => item.isUntyped ? retyped(former, item) : item,
     };
     return await importChanges(context, source, {
       ...options,

@@ -1,5 +1,6 @@
 /** `keva lock`: runs a program while it holds a lock. */
 
+import { InvalidArgumentError } from "@commander-js/extra-typings";
 import { usageError } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { parseKey } from "../io/key_argument.ts";
@@ -33,7 +34,7 @@ export function lockCommand(context: Context) {
     .option(
       "--once-per <time>",
       "skip COMMAND if it has succeeded in this period, on any machine",
-      parseSecondOrMore,
+      periodFrom,
     )
     .allowExcessArguments()
     .addHelpText("after", EPILOGUE)
@@ -43,4 +44,10 @@ export function lockCommand(context: Context) {
       if (options.oncePer && command.length === 0) throw usageError("--once-per needs a command");
       await runWithLock(context, { ...options, name: parseKey(name, {}), value: "", command });
     });
+}
+
+/** With 24 seconds in place of 24 hours, the job would silently run on each machine. */
+function periodFrom(text: string): number {
+  if (/[a-z]$/i.test(text)) return parseSecondOrMore(text);
+  throw new InvalidArgumentError("It needs a unit, as in 24h.");
 }

@@ -9,11 +9,11 @@ import {
   keptType,
   kindOf,
   limits,
+  type StrictKind,
   type TypedBytes,
   typeMismatchText,
   usageError,
   utf8,
-  type ValueKind,
 } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { readWholeInput } from "../io/input.ts";
@@ -64,7 +64,12 @@ export async function readImportSource(
       const message = `the key has ${key.length} bytes, but must have 1 to ${limits.keyBytesMax}`;
       throw new FormatError(line, message);
     }
-    return { key, ...stored, place: format === "dir" ? name : placeOf(line) };
+    return {
+      key,
+      ...stored,
+      isUntyped: !treeFormat,
+      place: format === "dir" ? name : placeOf(line),
+    };
   };
   try {
     const lose: LoseInLine = (line, what) => losses.add(`${placeOf(line)}: ${what}`);
@@ -73,9 +78,8 @@ export async function readImportSource(
       name.matchAll(/\//g).some(({ index }) => lists?.has(name.slice(0, index + 1)));
     return {
       items: entries.map(itemOf),
-      namesTypes: treeFormat !== undefined,
       replacementOf(stored, item) {
-        if (!treeFormat) return withKeptType(stored, item);
+        if (!treeFormat) return retyped(stored, item);
         if (exportsAlike(treeFormat, nameOf(item.key), [stored, item])) return stored;
         checkBareWord(stored, item);
         return item;
@@ -91,7 +95,7 @@ export async function readImportSource(
 }
 
 /** The node's rule, applied beforehand, so that a dry run and an import in parts fail at once. */
-function withKeptType(stored: TypedBytes, item: SourceItem): TypedBytes {
+export function retyped(stored: TypedBytes, item: SourceItem): TypedBytes {
   if ([stored.value, variableValue(stored)].some((one) => bytesEqual(one, item.value))) {
     return stored;
   }
@@ -106,7 +110,7 @@ function checkBareWord(stored: TypedBytes, item: SourceItem): void {
   if (kind && kind !== "null" && kind !== "string") throw mismatch(item, kind, "put it in quotes");
 }
 
-function mismatch({ place, key }: SourceItem, kind: ValueKind, advice: string): CommandError {
+function mismatch({ place, key }: SourceItem, kind: StrictKind, advice: string): CommandError {
   return new CommandError(
     `${place}: ${typeMismatchText(key, kind)}; correct it, or ${advice}\nnothing was stored`,
   );

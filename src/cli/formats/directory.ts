@@ -6,6 +6,7 @@ import {
   DiskError,
   fromUtf8,
   ignoreDiskError,
+  jsonOfStored,
   limits,
   readOrFail,
   shellPath,
@@ -15,7 +16,6 @@ import type { Context } from "../context.ts";
 import { warn } from "../io/messages.ts";
 import { cannotExport, type Entry, TEXT_TYPE } from "./entry.ts";
 import { unfinishedPath } from "./output.ts";
-import { jsonOfStored } from "./variable_value.ts";
 
 /** Names in the usual file systems have at most this many bytes. */
 const NAME_BYTES_MAX = 255;

@@ -1,8 +1,7 @@
 /** The variables from which .NET's configuration reads a setting as it would from appsettings.json. */
 
-import { utf8 } from "../../base/mod.ts";
+import { jsonOfStored, utf8 } from "../../base/mod.ts";
 import type { Entry } from "./entry.ts";
-import { jsonOfStored } from "./variable_value.ts";
 
 /** .NET has no lists or objects in variables, so each of their values gets a variable of its own. */
 export function dotnetVariables(entry: Entry): Pick<Entry, "name" | "value">[] {

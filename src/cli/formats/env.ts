@@ -69,7 +69,7 @@ export function readEnv(text: string, lose: LoseInLine): Entry[] {
 
 function valueOf(written: string, lose: (what: string) => void): string {
   const [quote, inner] = [/^["'`]?/.exec(written)?.[0], written.slice(1, -1)];
-  if (quote !== "'" && /(?<!\\)\$[{(A-Z_]/.test(written)) {
+  if (quote !== "'" && /(?<!\\)\$[\w{($]/.test(written)) {
     lose(
       "would be stored with its $, which is not expanded; put it in single quotes if it is text",
     );
@@ -109,9 +109,7 @@ export function variablesOf(
     keys.set(name, key);
     const text = textOf({ name: key, value: variableValue(entry) });
     if (text.includes("\0")) lose(key, "has a zero byte, which no variable can hold");
-    if (kindOf(entry) === "null") {
-      lose(key, `is null, which variables lack; it would be the text "${text}"`);
-    }
+    if (kindOf(entry) === "null") lose(key, "is null, which variables lack; it would be empty");
     return { key, name, text };
   });
 }

@@ -16,6 +16,8 @@ import { failIfPartial } from "../io/partial.ts";
 export type SourceItem = TypedBytes & {
   readonly key: Uint8Array;
   readonly place: string;
+  /** Its content type is only a default. */
+  readonly isUntyped: boolean;
   readonly isBareWord?: boolean;
   readonly lease?: string | undefined;
   readonly expiresMs?: number | undefined;
@@ -23,8 +25,6 @@ export type SourceItem = TypedBytes & {
 
 export type ImportSource = {
   readonly items: readonly SourceItem[];
-  /** False if the content types of the items are only defaults. */
-  readonly namesTypes: boolean;
   /** What to store for an item whose key exists. It is `stored` if that can stay. */
   replacementOf(stored: TypedBytes, item: SourceItem): TypedBytes;
   /** Whether to delete a key that the source lacks. Absent if none is deleted. */

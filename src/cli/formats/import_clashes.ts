@@ -1,9 +1,8 @@
 /** Finds keys that an import would leave both with a value and with keys below them. */
 
-import { printedKey } from "../../base/mod.ts";
+import { jsonOfStored, printedKey } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import type { Change } from "./import_changes.ts";
-import { jsonOfStored } from "./variable_value.ts";
 
 /** A prefix with more keys is not the configuration of one program, and its rest is not searched. */
 const KEYS_MAX = 10_000;

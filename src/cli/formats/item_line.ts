@@ -12,7 +12,8 @@ import { terminalSafeJson } from "../io/json_line.ts";
 export type ExportedItem = {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
-  readonly contentType: string;
+  /** Without one, the key keeps its type. */
+  readonly contentType?: string | undefined;
   /** When the item expires, in milliseconds since 1970. Absent: never. */
   readonly expiresMs?: number;
   /** Lists of items name leases. An export has their expiry instead. */
@@ -32,7 +33,8 @@ const schema = z.strictObject({
   key64: z.base64().optional(),
   value: z.string(TEXT_EXPECTED).optional(),
   value64: z.base64().optional(),
-  contentType: z.string().default("application/octet-stream"),
+  contentType: z.string().regex(/^[ -~]{0,255}$/, "it must be at most 255 ASCII characters")
+    .optional(),
   expiresMs: z.int().min(1).optional(),
   lease: z.string().regex(/^[\da-f]{1,16}$/).optional(),
 });

@@ -5,7 +5,6 @@ import {
   CommandError,
   concat,
   fromUtf8,
-  isLockKey,
   limits,
   printedKey,
   usageError,
@@ -77,8 +76,7 @@ function collecting(
   const entries: (Entry & { readonly ends: boolean })[] = [];
   let bytes = 0;
   return {
-    add({ key, value, contentType, lease, expiresMs }) {
-      if (isLockKey(key, lease)) return;
+    add({ key, value, contentType = "", lease, expiresMs }) {
       const name = fromUtf8(key.subarray(prefix.length));
       if (!name.ok) {
         throw new CommandError(

@@ -181,7 +181,7 @@ function mappingOf(
     } else if ("beside" in one) {
       options.lose(
         path + name,
-        "is both a value and a folder, so the keys in it would keep their slash",
+        "is both a value and a folder; delete one of them, or the keys in it keep their slash",
       );
     }
     let value = one instanceof NameTree ? mappingOf(one, `${path}${name}/`, options) : one.value;

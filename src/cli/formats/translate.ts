@@ -44,10 +44,6 @@ function translatedLiteral(text: string, how: Translation): Tree | undefined {
   let spelling = json;
   if (kind === "number") spelling = numberIn(json as string, how);
   if (kind === "time" && to !== "json" && COMMON_TIME.test(text)) spelling = text;
-  if (kind === "notFinite" && to === "toml") spelling = text.replace(".", "").toLowerCase();
-  if (kind === "notFinite" && to === "yaml") {
-    spelling = text.endsWith("nan") ? ".nan" : text.replace("inf", ".inf");
-  }
   if (spelling !== undefined) return { kind: "literal", text: spelling };
   if (kind !== "unclear") {
     lose(

@@ -52,12 +52,14 @@ function isLiteral(text: string): boolean {
 
 /** Such as `no`, which is false in YAML 1.1, `010`, which is 8 there, and the hash `12e4567`. */
 const DOUBTFUL = /^(yes|no|on|off|[+-]?0(?!0*[0-7]$)[\d_]+|\d+e\d+|[+-]?\.(inf|nan))$/i;
-const DOUBTFUL_VALUE = "has a value such as no, 010, 1e3 or .inf, on which programs disagree; " +
+const DOUBTFUL_VALUE =
+  "has a value such as no, 010, 1e3, .inf or <%= %>, on which programs disagree; " +
   "write true, false or a plain number, or put it in quotes";
 
 /** The members of a mapping are checked where that is read. */
 function hasDoubtful(tree: Tree): boolean {
   if (tree.kind === "list") return tree.items.some(hasDoubtful);
+  if (tree.kind === "string") return tree.isBare === true && tree.text.includes("<%");
   return tree.kind === "literal" && DOUBTFUL.test(tree.text);
 }
 

@@ -174,7 +174,7 @@ async function isAlive(client: KevaClient, lease: string): Promise<boolean> {
   }
 }
 
-function versionOf({ revision, value, contentType, expiresMs, heldBy }: BackupItem): Version {
+function versionOf({ revision, value, contentType = "", expiresMs, heldBy }: BackupItem): Version {
   const lifetime = heldBy
     ? { lease: formatLeaseId(heldBy.id) }
     : expiresMs !== undefined && { expiresMs };

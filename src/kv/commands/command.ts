@@ -153,7 +153,6 @@ const STEP_FAILURES: readonly StepFailure[] = [
   "otherType",
   "boolean",
   "number",
-  "string",
   "list",
   "object",
   "null",

@@ -8,11 +8,12 @@
 
 import {
   compareBytes,
+  FORMER_BYTES_MAX,
   latin1Bytes,
   latin1Text,
   limits,
   type Result,
-  type ValueKind,
+  type StrictKind,
 } from "../../base/mod.ts";
 import { versionAfterRewrite, withValue } from "../items/items.ts";
 import { expiryTimeMs } from "../items/expiries.ts";
@@ -182,8 +183,8 @@ export class TransactionDraft {
   }
 
   /** The put with the type that its key keeps, or the kind of value that the key needs. */
-  typed(put: Put): Result<Put, ValueKind> {
-    return withKeptType(put, this.peek(put.key), (item) => this.load(item).value);
+  typed(put: Put): Result<Put, StrictKind> {
+    return withKeptType(put, this.peek(put.key), (item) => this.load(item, FORMER_BYTES_MAX).value);
   }
 
   /** Plans a put, and returns the item that it replaces. */

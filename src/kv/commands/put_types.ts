@@ -5,17 +5,17 @@ import {
   keptType,
   ok,
   type Result,
+  type StrictKind,
   syntaxOf,
-  type ValueKind,
 } from "../../base/mod.ts";
 import type { Command, Mutation, Put, Step } from "../types.ts";
 
-/** Fails with the kind of value that the key needs. `load` is called only for a typed value. */
+/** Fails with the kind of value that the key needs. `load` gives the start of a typed value. */
 export function withKeptType<Former extends { readonly contentType: string }>(
   put: Put,
   former: Former | null | undefined,
   load: (former: Former) => Uint8Array,
-): Result<Put, ValueKind> {
+): Result<Put, StrictKind> {
   if (!former) return ok(put);
   const { contentType } = former;
   const type = put.keepsType === "always" && syntaxOf(contentType)

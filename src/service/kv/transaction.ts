@@ -8,7 +8,7 @@
 import {
   ETCD_API_FORMAT_LEVEL,
   limits,
-  type ValueKind,
+  type StrictKind,
   VERSIONSTAMP_KEY_BYTES,
 } from "../../base/mod.ts";
 import {
@@ -126,19 +126,19 @@ export function stepFailedError(
   valueBytesMax: number,
 ): ServiceError {
   const failed = (isElse ? elseSteps : steps)[step] as StepRequest & { readonly key: Uint8Array };
-  const error = isValueKind(reason)
+  const error = isKind(reason)
     ? typeMismatch(failed.key, reason)
     : refusal("stepFailed", REASONS[reason](valueBytesMax));
   const place = `${isElse ? "else" : "then"}[${step}]`;
   return { ...error, detail: `${place} (${failed.kind}): ${error.detail}` };
 }
 
-function isValueKind(reason: StepFailure): reason is ValueKind {
+function isKind(reason: StepFailure): reason is StrictKind {
   return !(reason in REASONS);
 }
 
 const REASONS: Readonly<
-  Record<Exclude<StepFailure, ValueKind>, (valueBytesMax: number) => string>
+  Record<Exclude<StepFailure, StrictKind>, (valueBytesMax: number) => string>
 > = {
   notANumber: () => "The value that is there is no signed 64-bit number in decimal.",
   otherType: () =>

@@ -64,7 +64,7 @@ export class Contender {
     if (!isBranch(result) || !result.succeeded) return err(PLACE_LOST);
     const [before] = itemsOf(result.results[0]);
     const lease = before?.item.lease;
-    if (before && isRunRecord(before.key, lease)) return await this.look(createdOf(before.item));
+    if (before && isRunRecord(before.key)) return await this.look(createdOf(before.item));
     this.#before = before
       ? { key: before.key, created: createdOf(before.item), isLeased: lease !== undefined }
       : null;

@@ -89,7 +89,7 @@ export class Queue {
     const read = await this.run(rangeStep(this.range, { sortBy: "created", created }));
     if (!read.ok) return read;
     const [first = null] = itemsOf(read.value.result);
-    const isRecord = first !== null && isRunRecord(first.key, first.item.lease);
+    const isRecord = first !== null && isRunRecord(first.key);
     return isRecord
       ? await this.holder(createdOf(first.item))
       : ok({ revision: read.value.revision, first });

@@ -67,7 +67,7 @@ export function Editor({ client, target, current, initial, onEnd, onConflict }: 
     if (text !== undefined && isValueChanged && !mayDropDraft()) input.value = "";
     else setDraft(file === undefined ? opened.draft : { form: "file", file });
   };
-  const save = async (over: Listed | null): Promise<void> => {
+  const save = async (over: Listed | null, namesType = false): Promise<void> => {
     if (isSaving) return;
     const key = isNew ? parseKeyInput(name) : target;
     const fault = draft.form === "text" && isJsonType(contentType) && jsonFault(draft.text);
@@ -85,7 +85,8 @@ export function Editor({ client, target, current, initial, onEnd, onConflict }: 
     try {
       const guard = { ifRevision: over?.revision ?? 0, ...lifetimeOf(over) };
       // The node checks a value whose write names no type.
-      const isKept = over?.contentType === contentType && kindOf(initial) !== undefined;
+      const isKept = !namesType && over?.contentType === contentType &&
+        kindOf(initial) !== undefined;
       await client.put(key, value, {
         ...guard,
         ...!isKept && { contentType },
@@ -176,6 +177,15 @@ export function Editor({ client, target, current, initial, onEnd, onConflict }: 
         {isOvertaken && (
           <button type="button" class="danger" onClick={() => save(current)}>
             {current === null ? "Create it again" : `Overwrite revision ${current.revision}`}
+          </button>
+        )}
+        {typeof failure === "object" && failure.code === "typeMismatch" && (
+          <button
+            type="button"
+            class="danger"
+            onClick={() => save(base, true)}
+          >
+            Save as {contentType} anyway
           </button>
         )}
         <button type="button" onClick={() => onEnd()}>Cancel</button>

@@ -62,7 +62,7 @@ export async function readLeasePage(
   const locks: LockQueue[] = [];
   for (const name of [...prefixes.keys()].sort()) {
     const prefix = prefixes.get(name) as Uint8Array;
-    const options = { prefix, versions: true, revision: "now", limit: QUEUE_MAX + 1 } as const;
+    const options = { prefix, versions: true, limit: QUEUE_MAX + 1 } as const;
     const queue = await listAll(reader, { ...options, signal });
     queue.sort((a, b) => Number(a.createdRevision) - Number(b.createdRevision));
     if (queue.length > 0) locks.push({ prefix, queue: queue.length > QUEUE_MAX ? null : queue });

@@ -135,6 +135,20 @@ test("no lock and no item that expires becomes permanent", async (t) => {
   assert.ok((await t.client.get("a/SESSION"))?.expiresMs);
 });
 
+test("after a restore from lines of JSON, a job has still run, and a lock is only taken", async (t) => {
+  const run = () => t.client.oncePerPeriod("a/job", () => {}, { periodMs: 3_600_000 });
+  await Promise.all([run(), t.client.put("a/PORT", "1")]);
+  const lock = await t.client.lock("a/migration", { ttlMs: 600_000 });
+  const { stdout: stdin } = await t.keva("export a/");
+  await lock.release();
+  await t.keva("delete --prefix a/");
+  await t.keva("import", { stdin });
+  assert.equal((await run()).ran, false);
+  await assert.rejects(t.client.lock("a/migration", { waitMs: 0 }), { code: "lockBusy" });
+  await t.keva("delete --prefix a/migration/");
+  assert.equal((await t.keva("export a/ --format env")).stdout, "PORT=1\n");
+});
+
 test("the name of a file chooses the format of an export", async (t) => {
   await t.client.put("a/URL", "db?a=1&b='2'");
   await t.keva("export a/ --file @/a.yaml");
@@ -282,7 +296,7 @@ test("a document and a separator can be chosen, and an export fails for what it 
   await run(" --document 2");
   assert.equal(
     (await t.keva("export p --format env --separator __ --lossy")).stdout,
-    "DB__POOL='~'\n",
+    "DB__POOL=\n",
   );
   await t.client.putJson("p/db", { a: 1 });
   const { exit, stdout, stderr } = await t.keva("export p --format toml");

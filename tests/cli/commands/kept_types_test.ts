@@ -33,6 +33,8 @@ const WRITERS: Readonly<Record<string, Writer>> = {
   "edit": (t, key, text) => succeeds(t.keva(`edit ${hex(key)}`, editor(() => text))),
   "client": (t, key, text) => accepted(t.client.put(key, text)),
   "txn": (t, key, value) => accepted(t.client.txn({ then: [{ op: "put", key, value }] })),
+  "items": (t, key, value) =>
+    succeeds(t.keva("import --encoding text", { stdin: JSON.stringify({ key, value }) })),
   "curl": overHttp({ "content-type": "application/x-www-form-urlencoded" }),
   "fetch": overHttp({ "content-type": "text/plain;charset=UTF-8" }),
   "no header": overHttp({}),
@@ -61,6 +63,9 @@ const CASES: readonly [yaml: string, text: string, value?: unknown][] = [
   ["~", "secret", "secret"],
   ["~", "007"],
   ["text", "5", "5"],
+  ["2026-01-02", "5", "5"],
+  [`[${"1, ".repeat(2_000)}True]`, "[2]", [2]],
+  [`[${"1, ".repeat(2_000)}1]`, "2"],
 ];
 
 test("a write that names no type keeps that of its key, or is refused", async (t) => {
@@ -104,6 +109,17 @@ test("naming a type changes it, and any other type is kept", async (t) => {
   await t.client.put("a", "a: 1\n", { contentType: "application/yaml" });
   await t.keva("put a", { stdin: "b: 2\n" });
   assert.equal(await typeOf("a"), "application/yaml");
+});
+
+test("a dry run of items fails for a value that does not fit, and for a wrong type", async (t) => {
+  await t.client.putJson("a", true);
+  for (const item of [{ value: "flase" }, { value: "1", contentType: "tëxt" }]) {
+    const stdin = JSON.stringify({ key: "a", ...item });
+    assert.match(
+      (await t.keva("import --encoding text --dry-run", { stdin })).stderr,
+      /boolean|ASCII/,
+    );
+  }
 });
 
 test("the line end of echo is stored, and reaches no program", async (t) => {

@@ -258,6 +258,7 @@ Deno.test("wrong arguments for leases and locks are refused before anything is s
     "lock -- ls": /the name is missing/,
     "lock a --ttl 0.5": /at least 1 second/,
     "lock a --grace 8 -- ls": /at most half of --ttl/,
+    "lock a --once-per 24 -- true": /needs a unit/,
     "lock a --once-per 1h": /--once-per needs a command/,
     "elect a b ls": /write -- before the command/,
     "elect a b --show": /only the name/,

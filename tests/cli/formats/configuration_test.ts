@@ -147,6 +147,7 @@ const FILES: [TextFormat, string, Record<string, string>, RegExp?][] = [
   ["env", "A=1\nB=#fff\n", { A: "1", B: "#fff" }, /f, line 2: B has a #/],
   ["env", 'A="C:\\new"', { A: "C:\new" }, /f, line 1: A .* single quotes/],
   ["env", 'A=".\\node"', { A: ".\node" }, /f, line 1: A .* single quotes/],
+  ["env", "A=pa$$word\n", { A: "pa$$word" }, /f, line 1: A .* not expanded/],
   ["env", "A=“b”\n", { A: "“b”" }, /f, line 1: A .* typographic quotes/],
   ["env", "A=${B}/x\n", { A: "${B}/x" }, /f, line 1: A .* not expanded/],
   ["env", "A='1\n'\nA=2\n", { A: "2" }],
@@ -169,6 +170,7 @@ const FILES: [TextFormat, string, Record<string, string>, RegExp?][] = [
   ["yaml", "a:\n  b: no\n", { "a/b": "no" }, /line 2: b has a value such as no/],
   ["yaml", "a: [1, [0644]]\n", { a: "[1, [0644]]" }, /line 1: a has a value such as/],
   ["yaml", "a: 12:30\nb: 1e-3\nc: 'no'\n", { a: "12:30", b: "1e-3", c: "no" }],
+  ["yaml", "a: <%= b %>\n", { a: "<%= b %>" }, /line 1: a has a value such as/],
   ["yaml", "# nothing\n", {}],
   ["toml", 'a.b = 1\n"c.d" = """\nx\ny"""\n[[s]]\nh = 1\n[s.t]\nu = 2\n[[s]]\n[e]\n', {
     "a/b": "1",
