@@ -13,7 +13,7 @@ import {
 import { refusal, type ServiceError } from "./errors.ts";
 
 export function typeMismatch(key: Uint8Array, kind: StrictKind): ServiceError {
-  return refusal("typeMismatch", `${typeMismatchText(key, kind)}.`);
+  return refusal("typeMismatch", `The key ${typeMismatchText(key, kind)}.`);
 }
 
 /** For a format level at which the state machine keeps no types: those that this node knows now. */

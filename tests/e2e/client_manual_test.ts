@@ -11,6 +11,7 @@ import { output } from "./support/process.ts";
 const HEAD = `import { z } from "zod";
 import { connect } from "${ROOT}/src/client/mod.ts";
 const [schema, url] = [z.object({}), "here"];
+const report = () => {};
 const resize = (pool: number) => pool;
 const migrate = (signal: AbortSignal, token: number) => console.log(!signal.aborted && token > 0);`;
 

@@ -199,7 +199,7 @@ clusterTest(
     const lengths = [limits.valueBytesMax, 1, limits.valueBytesMax, 1e6, 1];
     const lines = lengths.map((length, at) => `V${at}=${"x".repeat(length)}\n`);
     await Deno.writeTextFile(`${cluster.directory}/.env`, lines.join(""));
-    const process = t.keva(["import", ".env", "--prefix", "a/"]);
+    const process = t.keva(["import", ".env", "--prefix", "a/", "--in-parts"]);
     assert.equal((await process.end()).code, 0, process.text);
     assert.match(process.text, /5 added.* transactions/);
     assert.deepEqual(await Array.fromAsync(t.client.list(), ({ bytes }) => bytes), lengths);

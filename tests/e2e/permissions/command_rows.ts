@@ -47,8 +47,8 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
     ],
   ],
   "export": [
-    ...ofRanges(WHOLE_RANGE, intoFile("keva export app/ --file out --format json")),
-    [t.READS_RANGE, "keva export app/ --partial --format json"],
+    ...ofRanges(WHOLE_RANGE, intoFile("keva export app/ --file out --format json --lossy")),
+    [t.READS_RANGE, "keva export app/ --partial --format json --lossy"],
   ],
   "edit": [[
     t.READS_AND_WRITES,

@@ -18,7 +18,7 @@ const keva = new KevaClient({
   discover: false,
   timeoutMs: 120_000,
 });
-await keva.put("a", 5n as never);
+await keva.put("n", 5n as never);
 const ending = new AbortController();
 const calls = Array.from({ length: 2000 }, () => keva.put("a", ""));
 const last = keva.put("a", "", { signal: ending.signal });

@@ -14,8 +14,8 @@ export const SHARING_MUTANTS: readonly Mutant[] = [
     story:
       "A waiter holds the lock as soon as the key before it has gone, without reading the queue.",
     ...of("service/locks/contender.ts"),
-    find: "this.#before = before ? {",
-    replace: "this.#before = before && this.revision === 0 ? {",
+    find: "this.#before = before\n",
+    replace: "this.#before = before && this.revision === 0\n",
     expects: /two hold the lock/,
   },
   {
