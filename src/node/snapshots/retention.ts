@@ -8,7 +8,7 @@ import {
   pollUntil,
   rareBranch,
   type Result,
-  sleep,
+  untilDeadline,
 } from "../../base/mod.ts";
 import type { Index } from "../../raft/mod.ts";
 import { describeStorageError, type StorageError } from "../../storage/mod.ts";
@@ -56,6 +56,8 @@ export class LogRetention {
   #deletions = 0;
   /** The last entry that `dropCovered` is about to delete, or null. */
   #dropping: Index | null = null;
+  /** Those of deletions that wait. `close` ends them, so that no timer outlasts the node. */
+  readonly #pauses = new Set<PromiseWithResolvers<void>>();
   /** Resolves when the files that are being removed are gone. */
   #removing = Promise.resolve();
 
@@ -191,6 +193,7 @@ export class LogRetention {
 
   /** Waits for running file deletions, so that the data directory's lock can be released. */
   close(): Promise<void> {
+    for (const pause of this.#pauses) pause.resolve();
     return this.#removing;
   }
 
@@ -204,7 +207,10 @@ export class LogRetention {
       if (holder === null) return;
       HELD[holder]();
       if (isUrgent) this.#urgentIndex = Math.max(this.#urgentIndex, index);
-      await sleep(clock, isUrgent ? POLL_MS.urgent : POLL_MS.usual);
+      const pause = Promise.withResolvers<void>();
+      this.#pauses.add(pause);
+      await untilDeadline(clock, pause.promise, since + POLL_MS[isUrgent ? "urgent" : "usual"]);
+      this.#pauses.delete(pause);
       waitedMs[holder] += clock.now() - since;
     }
   }

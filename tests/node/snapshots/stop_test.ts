@@ -98,3 +98,17 @@ Deno.test("A stop ends only when the data directory is free, also after a halt o
     assert.ok(await cluster.wait(node.stop(0).then(() => isReleased)), before);
   }
 });
+
+Deno.test("A node that stops no longer waits to delete its log", async () => {
+  const { cluster, snapshots } = await started();
+  const { retention } = cluster.node("n1").parts;
+  const opened = await cluster.wait(snapshots.upToDate());
+  assert.ok(opened.ok);
+  opened.value.close();
+  retention.holdForBackup(0, { isSaving: true });
+  void retention.dropCovered();
+  await cluster.clock.advance(1);
+  assert.ok(retention.waitsForBackup);
+  await cluster.wait(cluster.node("n1").stop(0));
+  assert.ok(!retention.isDropping);
+});
