@@ -21,6 +21,9 @@ export type StrictKind = Exclude<ValueKind, "string">;
 /** {@link keptType} needs no more of the former value, so that a long one costs nothing to replace. */
 export const FORMER_BYTES_MAX = 4_096;
 
+/** A longer new value must be JSON, because parsing YAML or TOML would hold up the node. */
+const SPELLED_BYTES_MAX = 65_536;
+
 const KINDS: Readonly<Record<string, ValueKind>> = {
   '"': "string",
   "[": "list",
@@ -45,12 +48,12 @@ export function kindOf(stored: TypedBytes): ValueKind | undefined {
   return json === undefined ? undefined : KINDS[json.charAt(0)] ?? "number";
 }
 
-/** A long value is known by its first bracket, unless it is a file of YAML or TOML. */
+/** A long value is known by its first character, unless it is a file of YAML or TOML. */
 function formerKindOf({ value, contentType }: TypedBytes): ValueKind | undefined {
   if (value.length < FORMER_BYTES_MAX) return kindOf({ value, contentType });
   const start = latin1Text(value, 0, FORMER_BYTES_MAX);
   const isValue = isJsonType(contentType) || (syntaxOf(contentType) && !start.includes("\n"));
-  return isValue ? KINDS[/^\s*([[{])/.exec(start)?.[1] ?? ""] : undefined;
+  return isValue ? KINDS[/^\s*([[{"])/.exec(start)?.[1] ?? ""] : undefined;
 }
 
 /** `former` if the value can have that type. Otherwise the default type that comes with it. */
@@ -64,8 +67,10 @@ export function fittingType(former: string, { value, contentType }: TypedBytes):
 export function keptType(former: TypedBytes, next: TypedBytes): Result<string, StrictKind> {
   const before = formerKindOf(former);
   if (before === undefined) return ok(fittingType(former.contentType, next));
-  const after = kindOf({ value: next.value, contentType: former.contentType });
-  if (after === before) return ok(former.contentType);
+  const isLong = next.value.length > SPELLED_BYTES_MAX && !isJsonType(former.contentType);
+  const contentType = isLong ? "application/json" : former.contentType;
+  const after = kindOf({ value: next.value, contentType });
+  if (after === before) return ok(contentType);
   // Text may fill a placeholder too. But only its writer knows whether 007 or false is text.
   const takesText = before === "string" || (before === "null" && after === undefined);
   return takesText ? ok(next.contentType) : err(before);

@@ -230,7 +230,7 @@ export const limits = {
   /** One request searches this much of the history. Then it returns a page, even an empty one. */
   historySearchBytesMax: 64 * MIB,
   /** The keys and values that one transaction of a revert writes. More take several. */
-  revertKeysMax: 500,
+  revertKeysMax: 5_000,
   revertBytesMax: 8 * MIB,
   /** The earlier items that a client keeps in memory. It refuses a larger revert. */
   heldRevertBytesMax: 256 * MIB,

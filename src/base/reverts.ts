@@ -58,7 +58,7 @@ export function isLockKey(key: Uint8Array, lease: Item["lease"]): boolean {
  * export has no lease, and counts too.
  */
 export function isRunRecord(key: Uint8Array): boolean {
-  return /\/\.done\/[\da-f]+$/.test(latin1Text(key));
+  return /\/\.done\/[\da-f]{16}$/.test(latin1Text(key));
 }
 
 /** Makes a job from four random bytes. Neither all zeros nor all ones is a job. */

@@ -72,6 +72,9 @@ export function withoutPrivateKeys(text: string): string {
 
 /** A hint on how to give a key or value that begins with a hyphen, if the command takes one. */
 function hyphenHint(command: Command): string {
+  if (command.usage().includes("-- command")) {
+    return "(Write -- before a command and its options.)\n";
+  }
   const names = command.registeredArguments.map((argument) => argument.name());
   if (!names.some((name) => KEY_ARGUMENTS.includes(name))) return "";
   const parent = command.parent?.parent ? `${command.parent.name()} ` : "";

@@ -32,7 +32,14 @@ export async function updatedValue<T>(
   const old = item && decode({ ...item, key });
   const value = await change(old?.value as T);
   jsonText(value, `the result of the update of ${printedKey(key)}`);
-  if (old && typeof value === "string") checkString(old, value);
+  if (old) await checkReading(old, change, value);
+  const wasData = old?.kind === "typed" && typeof old.value !== "string" && old.value !== null;
+  if (wasData && typeof value === "string" && isJson(value)) {
+    throw invalidValue(
+      `the update of ${printedKey(key)} returned JSON in a string, so nothing was stored`,
+      "Return the value itself.",
+    );
+  }
   return { value, ...encode(value, old) };
 }
 
@@ -81,22 +88,26 @@ function fitsType(text: string, { kind, item }: Decoded): boolean {
   return typedJson(text, item.contentType) === undefined && !isJson(text);
 }
 
-/** Refuses a string that was made from a value which the function may have taken for text. */
-function checkString({ item, kind, value }: Decoded, result: string): void {
-  const name = printedKey(item.key);
-  if (kind === "typed" && typeof value !== "string" && value !== null && isJson(result)) {
-    throw invalidValue(
-      `the update of ${name} returned JSON in a string, so nothing was stored`,
-      "Return the value itself.",
-    );
-  }
-  // The text 1.10 may be a version, and v1.1 is another one. But 1.15 is a new number.
-  const [text, digits] = [readable(item).text().trim(), `${value}`];
-  if (kind !== "untyped" || typeof value !== "number" || result.includes(text)) return;
-  if (isJson(result) ? result !== digits : !result.includes(digits)) return;
+/**
+ * Text such as 1.10 may be a number or a version. If a function makes a string of the number, it may
+ * have expected the text, so its result counts only if it is the same for both.
+ */
+async function checkReading<T>(
+  { item, kind, value }: Decoded,
+  change: Change<T>,
+  result: T,
+): Promise<void> {
+  const isGuess = kind === "untyped" && ["number", "boolean"].includes(typeof value);
+  if (!isGuess || typeof result !== "string") return;
+  const text = readable(item).text().trim();
+  if (await Promise.resolve(text as T).then(change).catch(() => result) === result) return;
+  // Two results of a function that reads the clock or makes a random id cannot be compared.
+  if (await change(value as T) !== result) return;
   throw invalidValue(
-    `${name} may be a string or a number, and the result has lost some of its digits, so nothing was stored`,
-    "Return a number, or use get and put with ifRevision.",
+    `${
+      printedKey(item.key)
+    } may be a string or a ${typeof value}, and the update differs for them, so nothing was stored`,
+    `Return a ${typeof value}, or use get and put with ifRevision.`,
   );
 }
 

@@ -238,6 +238,8 @@ test("an update whose answer is lost in an outage waits for its result", async (
 test("an update does not guess whether 1.10 is a version", async (keva) => {
   await keva.put("tag", "1.10");
   await assert.rejects(keva.update("tag", (tag) => `${tag}-rc`), { code: "valueInvalid" });
+  const bump = (tag: unknown) => String(tag).replace(/\d+$/, (last) => `${Number(last) + 1}`);
+  await assert.rejects(keva.update("tag", bump), { code: "valueInvalid" });
   assert.equal(await keva.update("tag", (n) => (n * 2).toFixed(2)), "2.20");
   assert.equal(await keva.update("tag", () => "v3"), "v3");
 });

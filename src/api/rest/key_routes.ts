@@ -196,7 +196,7 @@ async function putKey(
 function namesType(request: Request, contentType: string): boolean {
   const keeps = request.header("keva-keep-type");
   if (keeps !== null) return keeps !== "true";
-  return contentType !== "" && contentType !== "application/x-www-form-urlencoded" &&
+  return contentType !== "" && !contentType.startsWith("application/x-www-form-urlencoded") &&
     contentType !== "text/plain;charset=UTF-8";
 }
 

@@ -47,7 +47,7 @@ import {
 const EPILOGUE = `
 All items are from the same moment. You must be allowed to read the whole prefix. A file or
 directory appears only when it is complete. Only you can read a new one; a replaced file keeps its
-owner, group, mode and link.
+owner, group, mode and symbolic link.
 
 In the format jsonl, each line is an object with key, value, contentType and, if the item expires or
 has a lease, expiresMs. Binary keys and values are in base64 as key64 and value64. The other formats
@@ -93,7 +93,8 @@ export function exportCommand(context: Context) {
         throw usageError("give the prefix as an argument or by --prefix, not both");
       }
       const { file, prefix: text = argument ?? "" } = options;
-      const format = options.format ?? (file && formatOfFile(file) || "jsonl");
+      const named = options.format ?? (file && formatOfFile(file) || undefined);
+      const format = named ?? "jsonl";
       if (options.format === undefined && format !== "jsonl" && text === "" && !options.all) {
         throw usageError(
           `the name ${
@@ -113,7 +114,7 @@ export function exportCommand(context: Context) {
       }
       const prefix = format === "jsonl" ? given : asFolder(given);
       const consistency = options.stale ? "stale" : options.consistency;
-      const job = { ...options, prefix, format, consistency } as const;
+      const job = { ...options, prefix, format, isFormatDefault: !named, consistency } as const;
       if (isStandardOutput(file)) await exportItems(context, job, new AbortController().signal);
       else {await runInterruptibly(context, "nothing was written", (signal) =>
           exportItems(context, job, signal));}

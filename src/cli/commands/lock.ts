@@ -4,10 +4,10 @@ import { InvalidArgumentError } from "@commander-js/extra-typings";
 import { usageError } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { parseKey } from "../io/key_argument.ts";
+import { parseSecondOrMore } from "../io/options.ts";
 import {
   LOCK_HOLDER_HELP,
   lockHolderCommand,
-  parseSecondOrMore,
   runWithLock,
   splitAtDoubleDash,
 } from "../programs/lock_holder.ts";

@@ -9,6 +9,7 @@ import { separatorOption } from "../formats/variable_name.ts";
 import { parseKey, parsePrefix } from "../io/key_argument.ts";
 import {
   clientCommand,
+  parseSecondOrMore,
   parseSeconds,
   parseSecondsOrZero,
   repeatableOption,
@@ -90,7 +91,7 @@ export function runCommand(context: Context) {
     .option(
       "--ttl <time>",
       "the registered key and the turn stay this long after their machine has failed",
-      ttlFrom,
+      parseSecondOrMore,
       TTL_SECONDS,
     )
     .addOption(waitOption())
@@ -168,10 +169,4 @@ function registered(text: string, previous: unknown): { key: string; value: stri
   const at = text.indexOf("=");
   if (at > 0 && at < text.length - 1) return { key: text.slice(0, at), value: text.slice(at + 1) };
   throw new InvalidArgumentError("It must be KEY=VALUE, as in services/shop/host1=10.0.0.5:8080.");
-}
-
-function ttlFrom(text: string): number {
-  const seconds = parseSeconds(text);
-  if (seconds >= 1) return seconds;
-  throw new InvalidArgumentError("It must be at least 1 second.");
 }

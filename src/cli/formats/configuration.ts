@@ -23,7 +23,9 @@ import type { Entry, LoseInLine, WriteOptions } from "./entry.ts";
 import { readEnv, writeEnv } from "./env.ts";
 import type { ConfigurationFormat } from "./format_option.ts";
 import type { ImportSource, SourceItem } from "./import_changes.ts";
+import { foldersOf } from "./import_clashes.ts";
 import { needsParts } from "./import_store.ts";
+import { wrongKeyLength } from "./item_line.ts";
 import type { Losses } from "./losses.ts";
 import { exportsAlike, readNested, TREE_FORMATS, writeNested } from "./nested.ts";
 import { type FileOptions, FormatError, type TreeFormat } from "./tree.ts";
@@ -61,8 +63,7 @@ export async function readImportSource(
     const key = concat([prefix, utf8(name)]);
     if (!name.isWellFormed()) throw new FormatError(line, "the name has only half of a character");
     if (key.length === 0 || key.length > limits.keyBytesMax) {
-      const message = `the key has ${key.length} bytes, but must have 1 to ${limits.keyBytesMax}`;
-      throw new FormatError(line, message);
+      throw new FormatError(line, wrongKeyLength(key.length));
     }
     return {
       key,
@@ -74,8 +75,7 @@ export async function readImportSource(
   try {
     const lose: LoseInLine = (line, what) => losses.add(`${placeOf(line)}: ${what}`);
     const { entries, lists } = await entriesOf(context, { ...options, lose });
-    const isInList = (name: string) =>
-      name.matchAll(/\//g).some(({ index }) => lists?.has(name.slice(0, index + 1)));
+    const isInList = (name: string) => foldersOf(name).some((one) => lists?.has(`${one}/`));
     return {
       items: entries.map(itemOf),
       replacementOf(stored, item) {
@@ -134,7 +134,7 @@ async function entriesOf(
   if (!text.ok) throw new FormatError(undefined, text.error);
   try {
     if (format === "env") return { entries: readEnv(text.value, options.lose) };
-    if (format === "docker") return { entries: readDocker(text.value) };
+    if (format === "docker") return { entries: readDocker(text.value, options.lose) };
     return readNested(TREE_FORMATS[format], text.value, options);
   } catch (error) {
     if (!(error instanceof FormatError) || error.line === undefined) throw error;

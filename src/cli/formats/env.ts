@@ -34,6 +34,7 @@ const WINDOWS_PATH = /^([a-z]:|\.\.?|%\w+%|\\)\\/i;
 const ESCAPES: Readonly<Record<string, string>> = { n: "\n", r: "\r" };
 const ESCAPES_DIFFER =
   "needs escapes, on which shells, Node and dotenv disagree; --format docker needs none";
+export const HAS_ZERO = "has a zero byte, which no variable can hold";
 
 /** Throws {@link FormatError}. */
 export function readEnv(text: string, lose: LoseInLine): Entry[] {
@@ -62,6 +63,7 @@ export function readEnv(text: string, lose: LoseInLine): Entry[] {
     }
     const value = valueOf(written, (what) => lose(line, `${name} ${what}`));
     if (needsEscapes(value)) lose(line, `${name} ${ESCAPES_DIFFER}`);
+    if (value.includes("\0")) lose(line, `${name} ${HAS_ZERO}`);
     entries.set(name, { name, value: utf8(value), contentType: TEXT_TYPE, line });
   }
   return [...entries.values()];
@@ -108,7 +110,7 @@ export function variablesOf(
     }
     keys.set(name, key);
     const text = textOf({ name: key, value: variableValue(entry) });
-    if (text.includes("\0")) lose(key, "has a zero byte, which no variable can hold");
+    if (text.includes("\0")) lose(key, HAS_ZERO);
     if (kindOf(entry) === "null") lose(key, "is null, which variables lack; it would be empty");
     return { key, name, text };
   });

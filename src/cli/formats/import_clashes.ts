@@ -1,13 +1,14 @@
-/** Finds keys that an import would leave both with a value and with keys below them. */
+/** Finds stored keys that could not be exported, or passed to a program, beside an import's new keys. */
 
 import { jsonOfStored, printedKey } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import type { Change } from "./import_changes.ts";
+import { variableName } from "./variable_name.ts";
 
 /** A prefix with more keys is not the configuration of one program, and its rest is not searched. */
 const KEYS_MAX = 10_000;
 
-/** One sentence for each stored key that cannot be nested with a new one. */
+/** One sentence for each stored key that cannot be nested with a new one, or gives the same variable. */
 export async function clashesOf(
   client: KevaClient,
   changes: readonly Change[],
@@ -22,26 +23,36 @@ export async function clashesOf(
   const values = new Map(
     added.filter((item) => jsonOfStored(item) !== "{}").map(({ key }) => [nameOf(key), key]),
   );
+  const variables = new Map(added.map(({ key }) => [variableName(nameOf(key)), key]));
   const changed = new Set(changes.map(({ key }) => nameOf(key)));
   const stored = await Array.fromAsync(client.list({ prefix, limit: KEYS_MAX })).catch((error) => {
     if (error instanceof KevaError && error.status === 403) return [];
     throw error;
   });
   const clashes: string[] = [];
+  const add = (key: Uint8Array, other: Uint8Array, what: string) =>
+    clashes.push(
+      `${printedKey(key)} and the new ${
+        printedKey(other)
+      } ${what}; delete the former, as --prune does`,
+    );
   for (const { key } of stored.filter(({ key }) => !changed.has(nameOf(key)))) {
+    const variable = variableName(nameOf(key));
+    const same = variables.get(variable);
+    // Other names that merely give the same variable, as texts do, may be no settings.
+    if (same && [key, same].map(nameOf).includes(variable)) {
+      add(key, same, "become one variable, which keva run refuses");
+    }
     const inner = folders.get(nameOf(key));
     const other = inner ?? foldersOf(nameOf(key)).map((one) => values.get(one)).find(Boolean);
     // The value {} becomes the folder of later keys.
     const item = inner && await client.get(key);
     if (other === undefined || (item && jsonOfStored(item) === "{}")) continue;
-    clashes.push(
-      `${printedKey(key)} and the new ${printedKey(other)} cannot be nested in exports and ` +
-        "live objects; delete the former, as --prune does",
-    );
+    add(key, other, "cannot be nested in exports and live objects");
   }
   return clashes;
 }
 
-function foldersOf(name: string): string[] {
+export function foldersOf(name: string): string[] {
   return [...name.matchAll(/\//g)].map(({ index }) => name.slice(0, index));
 }

@@ -35,7 +35,7 @@ const schema = z.strictObject({
   value64: z.base64().optional(),
   contentType: z.string().regex(/^[ -~]{0,255}$/, "it must be at most 255 ASCII characters")
     .optional(),
-  expiresMs: z.int().min(1).optional(),
+  expiresMs: z.int().min(1).max(1e15 - 1, "it must be milliseconds since 1970").optional(),
   lease: z.string().regex(/^[\da-f]{1,16}$/).optional(),
 });
 
@@ -64,8 +64,14 @@ export function parseItem(json: unknown): Result<ExportedItem, string> {
   const [keyBytes, valueBytes] = bytes;
   if (!keyBytes.ok) return keyBytes;
   if (!valueBytes.ok) return valueBytes;
+  const { length } = keyBytes.value;
+  if (length === 0 || length > limits.keyBytesMax) return err(wrongKeyLength(length));
   const lifetime = expiresMs !== undefined ? { expiresMs } : lease !== undefined && { lease };
   return ok({ key: keyBytes.value, value: valueBytes.value, contentType, ...lifetime });
+}
+
+export function wrongKeyLength(bytes: number): string {
+  return `the key has ${bytes} bytes, but must have 1 to ${limits.keyBytesMax}`;
 }
 
 /** Whether key and value are probably base64: both are valid, and the key is readable text. */

@@ -26,6 +26,7 @@ export type ItemSink = Omit<ExportWriter, "write"> & {
 export type SinkOptions = Omit<WriteOptions, "lose"> & {
   readonly file?: string | undefined;
   readonly format: Format;
+  readonly isFormatDefault: boolean;
   readonly prefix: Uint8Array;
   readonly lossy?: true | undefined;
   readonly signal: AbortSignal;
@@ -43,7 +44,7 @@ export function openSink(context: Context, options: SinkOptions): ItemSink {
       return writeDirectory(context, file, { entries, signal });
     });
   }
-  const output = openExportWriter(context, file);
+  const output = openExportWriter(context, file, options);
   if (format === "jsonl") return streaming(output);
   const sink = collecting({ prefix, lose }, async (entries) => {
     const { configurationText } = await import("./configuration.ts");

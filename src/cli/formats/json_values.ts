@@ -57,28 +57,10 @@ function parsed(text: string): unknown {
 
 /** Counts the brackets that a line of JSON leaves open. -Infinity if a string is not closed. */
 function bracketsLeftOpen(line: string): number {
-  let count = 0;
-  for (let at = 0; at < line.length; at++) {
-    const char = line[at];
-    if (char === "{" || char === "[") count++;
-    else if (char === "}" || char === "]") count--;
-    else if (char === '"') {
-      at = endOfString(line, at + 1);
-      if (at < 0) return -Infinity;
-    }
-  }
-  return count;
-}
-
-/** The position of the closing quote. -1 if the line ends or has a control character before it. */
-function endOfString(line: string, start: number): number {
-  for (let at = start; at < line.length; at++) {
-    const char = line[at] as string;
-    if (char === '"') return at;
-    if (char < " ") return -1;
-    if (char === "\\") at++;
-  }
-  return -1;
+  // The strings are taken out in two steps, because one pattern could exhaust the stack.
+  const outside = line.replace(/\\./g, "").replace(/"[ !#-\uffff]*"/g, "");
+  if (outside.includes('"')) return -Infinity;
+  return outside.replace(/[^[{]/g, "").length - outside.replace(/[^\]}]/g, "").length;
 }
 
 function reasonAt(text: string, { offset, text: unexpected }: JsonFault): string {

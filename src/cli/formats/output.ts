@@ -4,6 +4,7 @@ import {
   CommandError,
   DiskError,
   type DiskFile,
+  latin1Text,
   printableText,
   shellPath,
   usageError,
@@ -50,17 +51,22 @@ export function unfinishedPath({ ports: { random } }: Context, path: string): st
   return `${path}.new-${random.bytes(4).toHex()}`;
 }
 
+const ITEM_START = '{"key';
+
 /** Writes to a temporary file, which gets its final name when it is complete. */
 class FileOutput implements ExportWriter {
   readonly #context: Context;
   readonly #path: string;
   readonly #unfinished: string;
   readonly #file: DiskFile;
+  /** Items must not take the place of a program's file, such as `app.conf`, for lack of a format. */
+  readonly #isFormatDefault: boolean;
   #offset = 0;
   #isOpen = true;
 
-  constructor(context: Context, path: string) {
+  constructor(context: Context, path: string, isFormatDefault: boolean) {
     const { disk } = context.ports;
+    this.#isFormatDefault = isFormatDefault;
     this.#context = context;
     this.#path = disk.followLinks?.(path) ?? path;
     this.#unfinished = unfinishedPath(context, this.#path);
@@ -80,7 +86,13 @@ class FileOutput implements ExportWriter {
   }
 
   async finish(): Promise<void> {
-    if (this.#offset === 0 && this.#replacesItems()) {
+    const former = this.#formerBeginning();
+    if (this.#isFormatDefault && !ITEM_START.startsWith(former)) {
+      throw usageError(
+        `${printableText(this.#path)} is no earlier export of items; say its format with --format`,
+      );
+    }
+    if (this.#offset === 0 && former !== "") {
       throw new CommandError(
         `there are no items to export, so ${printableText(this.#path)} stays as it is; ` +
           "check the prefix, or delete the file",
@@ -92,12 +104,13 @@ class FileOutput implements ExportWriter {
     this.#context.ports.disk.rename(this.#unfinished, this.#path);
   }
 
-  #replacesItems(): boolean {
+  /** Empty if there is no file to replace. */
+  #formerBeginning(): string {
     const { disk } = this.#context.ports;
-    if (!disk.exists(this.#path)) return false;
-    const file = disk.open(this.#path, "read");
+    if (!disk.exists(this.#path) || (this.#offset > 0 && !this.#isFormatDefault)) return "";
+    const [file, bytes] = [disk.open(this.#path, "read"), new Uint8Array(ITEM_START.length)];
     try {
-      return file.size() > 0;
+      return latin1Text(bytes.subarray(0, file.readAt(0, bytes)));
     } finally {
       file.close();
     }
@@ -117,7 +130,11 @@ class FileOutput implements ExportWriter {
 /** Matches devices and pipes, which `--file` refuses: renaming a file would replace them. */
 const DEVICE = /^\/(dev|proc)\//;
 
-export function openExportWriter(context: Context, path: string | undefined): ExportWriter {
+export function openExportWriter(
+  context: Context,
+  path: string | undefined,
+  { isFormatDefault = false } = {},
+): ExportWriter {
   if (isStandardOutput(path)) return new StandardOutput(context);
   if (DEVICE.test(path)) {
     const name = printableText(path);
@@ -128,7 +145,7 @@ export function openExportWriter(context: Context, path: string | undefined): Ex
     );
   }
   try {
-    return new FileOutput(context, path);
+    return new FileOutput(context, path, isFormatDefault);
   } catch (error) {
     throw error instanceof DiskError ? cannotWrite(path, error) : error;
   }

@@ -164,6 +164,12 @@ export function parseSeconds(text: string): number {
 }
 
 /** Like {@link parseSeconds}, but also for 0. */
+export function parseSecondOrMore(text: string): number {
+  const seconds = parseSeconds(text);
+  if (seconds >= 1) return seconds;
+  throw new InvalidArgumentError("It must be at least 1 second.");
+}
+
 export function parseSecondsOrZero(text: string): number {
   return durationMs(text, "s") === 0 ? 0 : parseSeconds(text);
 }

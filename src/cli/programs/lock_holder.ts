@@ -1,6 +1,5 @@
 /** What `keva lock` and `keva elect` share: wait for a lock, run a program, release the lock. */
 
-import { InvalidArgumentError } from "@commander-js/extra-typings";
 import {
   CommandError,
   fromUtf8,
@@ -26,7 +25,12 @@ import type { ConnectOptions } from "../connect/connect.ts";
 import { LastingConnection } from "../connect/lasting.ts";
 import { onSignals, untilAnyAborted } from "../io/interruption.ts";
 import { printNotice, warn } from "../io/messages.ts";
-import { clientCommand, parseSeconds, parseSecondsOrZero, timeoutOption } from "../io/options.ts";
+import {
+  clientCommand,
+  parseSecondOrMore,
+  parseSecondsOrZero,
+  timeoutOption,
+} from "../io/options.ts";
 import { cannotRunError } from "./cannot_run.ts";
 import { variableWithFlags } from "../connect/inherited_flags.ts";
 
@@ -35,7 +39,7 @@ const EXIT_LOST = 76;
 /** As in shells, the exit code after a signal is this plus the signal's number. */
 const EXIT_SIGNALLED = 128;
 
-const ENDING_SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
+const ENDING_SIGNALS: readonly SignalName[] = ["SIGINT", "SIGTERM", "SIGHUP"];
 const TTL_SECONDS = 15;
 /** SIGKILL is sent this long before the lease can expire, because timers can be late. */
 const MARGIN = { shareOfTtl: 0.1, msMax: 1_000 };
@@ -71,12 +75,6 @@ export function lockHolderCommand(name: string) {
       parseSecondsOrZero,
     )
     .addOption(timeoutOption());
-}
-
-export function parseSecondOrMore(text: string): number {
-  const seconds = parseSeconds(text);
-  if (seconds >= 1) return seconds;
-  throw new InvalidArgumentError("It must be at least 1 second.");
 }
 
 /** Separates the arguments before `--` from the command after it. */
@@ -169,7 +167,7 @@ class Holder {
   }
 
   #signalled(name: SignalName): void {
-    this.#wasToldToStop ||= this.#isRunning && (name === "SIGINT" || name === "SIGTERM");
+    this.#wasToldToStop ||= this.#isRunning && ENDING_SIGNALS.includes(name);
     if (this.#isRunning) return void this.#passOn(name);
     if (name === "SIGWINCH" || name === "SIGUSR1" || name === "SIGUSR2") return;
     if (this.#interruption.signal.aborted) this.#context.exit(EXIT_SIGNALLED + SIGNALS[name]);

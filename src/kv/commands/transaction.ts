@@ -10,6 +10,7 @@ import {
   latin1Bytes,
   ok,
   type Result,
+  syntaxOf,
   utf8,
   versionstampOf,
 } from "../../base/mod.ts";
@@ -28,8 +29,8 @@ type Planned = Result<StepResult, StepFailure>;
 
 const NUMBER = /^-?[0-9]{1,19}$/;
 const NUMBER_BYTES_MAX = 20;
-/** The content type of a number that a transaction creates. */
-const NUMBER_TYPE = "text/plain";
+/** The content type of a number that a transaction creates, and of a string that it appends to. */
+const TEXT_TYPE = "text/plain";
 
 /** Returns the steps' results, and collects their mutations in `draft` without applying them. */
 export function planSteps(
@@ -99,9 +100,11 @@ function append(
   const whole = item === null ? value : concat([draft.load(item).value, value]);
   const contentType = item?.contentType ?? "";
   const put = { kind: "put", key, value: whole, contentType, ...preservedLifetime(item) } as const;
-  const typed = draft.before.keepsTypes ? draft.typed({ ...put, keepsType: "always" }) : ok();
+  const typed = draft.before.keepsTypes && syntaxOf(contentType)
+    ? draft.typed({ ...put, contentType: TEXT_TYPE, keepsType: "always" })
+    : ok(put);
   if (!typed.ok) return typed;
-  draft.put(put);
+  draft.put(typed.value);
   return ok({ kind: "appended", bytes: whole.length });
 }
 
@@ -111,7 +114,7 @@ function calculate({ kind, key, operand }: NumberStep, draft: TransactionDraft):
   if (item !== null && present === null) return err("notANumber");
   const value = present === null ? operand : combineIntegers(kind, present, operand);
   if (!isInt64(value)) return err("overflow");
-  const contentType = item?.contentType ?? NUMBER_TYPE;
+  const contentType = item?.contentType ?? TEXT_TYPE;
   draft.put({
     kind: "put",
     key,

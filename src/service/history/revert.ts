@@ -6,6 +6,7 @@ import {
   err,
   ETCD_API_FORMAT_LEVEL,
   historyBytesOf,
+  LARGEST_COMMANDS_FORMAT_LEVEL,
   limits,
   ok,
   printedKey,
@@ -21,7 +22,7 @@ import {
   leaseIdOfLifetime,
   type Revision,
   type StoredItem,
-  type Write,
+  type Transaction,
 } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import { type Access, type Caller, PermissionCheck } from "../access.ts";
@@ -64,6 +65,8 @@ type Planning = Comparison & {
 const OVERHEAD_BYTES = 300;
 /** A written value is in the log and in a value file, and cleaning may copy it. */
 const DISK_COPIES = 3;
+/** Until the upgrade is finished, a command has no room for the checks and steps of more keys. */
+const FORMER_KEYS_MAX = 500;
 /** A revert in parts ends a part after so many keys, also if few of them are written. */
 const EXAMINED_KEYS_MAX = 10_000;
 
@@ -89,6 +92,8 @@ export async function planRevert(
 ): Promise<Result<Plan, ServiceError> | null> {
   const { earlier, later, present, inParts } = planning;
   const wanted: Difference<StoredItem>[] = [];
+  const isUpgraded = planning.state.level >= LARGEST_COMMANDS_FORMAT_LEVEL;
+  const keysMax = Math.min(limits.revertKeysMax, isUpgraded ? Infinity : FORMER_KEYS_MAX);
   let [bytes, kept, skipped, examined] = [0, 0, 0, 0];
   let [last, next]: (Uint8Array | null)[] = [null, null];
   for await (const one of differencesIn(ranges, planning)) {
@@ -100,8 +105,8 @@ export async function planRevert(
     const writes = action === "write" || action === "overwrite";
     const moreBytes = writes ? OVERHEAD_BYTES + 2 * key.length + (before?.length ?? 0) : 0;
     const isFull = writes && wanted.length > 0 &&
-      (wanted.length === limits.revertKeysMax || bytes + moreBytes > limits.revertBytesMax);
-    if (isFull && !inParts) return err(TOO_LARGE);
+      (wanted.length === keysMax || bytes + moreBytes > limits.revertBytesMax);
+    if (isFull && !inParts) return err(tooLarge(keysMax));
     if (
       isFull || (inParts && (examined++ === EXAMINED_KEYS_MAX || (last && planning.shouldEnd())))
     ) {
@@ -183,9 +188,11 @@ export async function executeRevert(
     );
     if (!executed.ok) return executed;
     const { outcome } = executed.value;
-    if (outcome.kind === "writeApplied") return ok({ ...answer, revision: outcome.revision });
-    assert(outcome.kind === "checkFailed", "a write of keys adds no record");
-    failedWrite = writes.filter(({ revision }) => revision !== null)[outcome.check] as PlannedWrite;
+    assert(outcome.kind === "transactionApplied", "the plan keeps to the limits of a transaction");
+    if (outcome.failedCheck === null) return ok({ ...answer, revision: outcome.revision });
+    failedWrite = writes.filter(({ revision }) =>
+      revision !== null
+    )[outcome.failedCheck] as PlannedWrite;
     // The outcome names only the first changed key. Once this node has caught up, it sees the rest.
     const failed = conflicts === "fail"
       ? changedSince(failedWrite.mutation.key, plan.until)
@@ -210,12 +217,13 @@ function afterConflict(
   return { ...write, revision: null };
 }
 
-function commandOf(writes: readonly PlannedWrite[]): Write {
+function commandOf(writes: readonly PlannedWrite[]): Transaction {
   return {
     checks: writes.flatMap(({ mutation: { key }, revision }) =>
       revision === null ? [] : { kind: "revision", key, revision }
     ),
-    mutations: writes.map(({ mutation }) => mutation),
+    steps: writes.map(({ mutation }) => mutation),
+    elseSteps: [],
   };
 }
 
@@ -230,11 +238,12 @@ function mutationOf(key: Uint8Array, item: Item | undefined): KeyMutation {
   return { kind: "put", key, value, contentType, ...lifetime && { lifetime } };
 }
 
-const TOO_LARGE = refusal(
-  "stepFailed",
-  `The revert changes more than ${limits.revertKeysMax} keys or ${limits.revertBytesMax} bytes, ` +
-    "so it cannot be atomic; allow it in parts, or revert fewer keys.",
-);
+const tooLarge = (keysMax: number) =>
+  refusal(
+    "stepFailed",
+    `The revert changes more than ${keysMax} keys or ${limits.revertBytesMax} bytes, ` +
+      "so it cannot be atomic; allow it in parts, or revert fewer keys.",
+  );
 
 const DROPS_SOURCE = refusal(
   "stepFailed",

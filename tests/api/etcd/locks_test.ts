@@ -244,7 +244,7 @@ etcdTest("a lock is refused behind a key without a lease", {}, async (etcd, harn
 
 etcdTest("the record of a job's run is no part of the queue", {}, async (etcd) => {
   await etcd.call("Lease/LeaseGrant", { ID: 9n, TTL: 600 });
-  await etcd.call("KV/Put", { key: bytes("job/.done/9"), lease: 9n });
+  await etcd.call("KV/Put", { key: bytes("job/.done/4000000000000009"), lease: 9n });
   assert.equal((await lock(etcd, 1n)).status, "0");
   const observer = etcd.open("Election/Observe").send({ name }).endRequest();
   assert.deepEqual((await observer.take()).map(({ kv }) => text(kv.key)), ["job/1"]);

@@ -18,14 +18,16 @@ const BINARY = Uint8Array.from({ length: 256 }, (_, i) => i);
 Deno.test("formatItem() and parseItem() preserve all bytes", () => {
   const bytes = fc.oneof(fc.uint8Array(), fc.string({ unit: "binary" }).map(utf8));
   const expires = fc.oneof(fc.constant({}), fc.nat().map((ms) => ({ expiresMs: ms + 1 })));
-  fc.assert(fc.property(bytes, bytes, expires, (key, value, expires) => {
-    const line = formatItem({ key, value, contentType: "a/b", ...expires }, false);
-    assert.match(line, /^[^\n]*\n$/);
-    const item = parseItem(JSON.parse(line));
-    assert.ok(item.ok && bytesEqual(item.value.key, key) && bytesEqual(item.value.value, value));
-    const { key: _, value: __, ...about } = item.value;
-    assert.deepEqual(about, { contentType: "a/b", ...expires });
-  }));
+  fc.assert(
+    fc.property(bytes.filter(({ length }) => length > 0), bytes, expires, (key, value, expires) => {
+      const line = formatItem({ key, value, contentType: "a/b", ...expires }, false);
+      assert.match(line, /^[^\n]*\n$/);
+      const item = parseItem(JSON.parse(line));
+      assert.ok(item.ok && bytesEqual(item.value.key, key) && bytesEqual(item.value.value, value));
+      const { key: _, value: __, ...about } = item.value;
+      assert.deepEqual(about, { contentType: "a/b", ...expires });
+    }),
+  );
 });
 
 Deno.test("parseItem() refuses lines that it cannot import completely", () => {
@@ -122,7 +124,7 @@ Deno.test("import stops at the first line that fails, and reports how many items
       contentType: "",
     }, false);
     const refused = await on(cluster, ["import"], { stdin: good("4") + long });
-    assert.match(refused.stderr, /^keva: line 2: The key has 4097 bytes/);
+    assert.match(refused.stderr, /^keva: line 2: the key has 4097 bytes/);
     const binary = await keva(["import"], { stdin: Uint8Array.of(255, 10) });
     assert.deepEqual([binary.exit, binary.stderr], [
       1,

@@ -36,6 +36,7 @@ const WRITERS: Readonly<Record<string, Writer>> = {
   "items": (t, key, value) =>
     succeeds(t.keva("import --encoding text", { stdin: JSON.stringify({ key, value }) })),
   "curl": overHttp({ "content-type": "application/x-www-form-urlencoded" }),
+  "form": overHttp({ "content-type": "application/x-www-form-urlencoded;charset=UTF-8" }),
   "fetch": overHttp({ "content-type": "text/plain;charset=UTF-8" }),
   "no header": overHttp({}),
 };
@@ -66,6 +67,7 @@ const CASES: readonly [yaml: string, text: string, value?: unknown][] = [
   ["2026-01-02", "5", "5"],
   [`[${"1, ".repeat(2_000)}True]`, "[2]", [2]],
   [`[${"1, ".repeat(2_000)}1]`, "2"],
+  ["[True]", `[${"a, ".repeat(22_000)}a]`],
 ];
 
 test("a write that names no type keeps that of its key, or is refused", async (t) => {
@@ -111,13 +113,20 @@ test("naming a type changes it, and any other type is kept", async (t) => {
   assert.equal(await typeOf("a"), "application/yaml");
 });
 
-test("a dry run of items fails for a value that does not fit, and for a wrong type", async (t) => {
+test("a dry run of items fails for an item that the node would refuse", async (t) => {
   await t.client.putJson("a", true);
-  for (const item of [{ value: "flase" }, { value: "1", contentType: "tëxt" }]) {
+  for (
+    const item of [
+      { value: "flase" },
+      { value: "1", contentType: "tëxt" },
+      { key: "", value: "1" },
+      { value: "true", expiresMs: 18e14 },
+    ]
+  ) {
     const stdin = JSON.stringify({ key: "a", ...item });
     assert.match(
       (await t.keva("import --encoding text --dry-run", { stdin })).stderr,
-      /boolean|ASCII/,
+      /boolean|ASCII|0 bytes|milliseconds/,
     );
   }
 });
@@ -164,6 +173,19 @@ test("an append breaks no typed value, and a transaction sees the types of its o
   const number = { op: "put", key: "a", value: "1", contentType: "application/json" } as const;
   await t.client.txn({ then: [number, { op: "put", key: "a", value: "2" }] });
   assert.equal((await t.client.get("a"))?.contentType, "application/json");
+  await t.client.putJson("a", "abc");
+  await t.client.txn({ then: [{ op: "append", key: "a", value: "x" }] });
+  assert.equal((await t.client.get("a"))?.contentType, "text/plain");
+});
+
+test("a string of JSON stays a string, and a list a list, however long they are", async (t) => {
+  const list = new Array(40_000).fill(1);
+  await t.client.putJson("p/a", "x".repeat(5_000));
+  await t.client.put("p/a", "false");
+  await t.client.put("p/b", "[True]", { contentType: "application/yaml" });
+  await t.client.put("p/b", JSON.stringify(list));
+  await using live = await t.client.live("p/");
+  assert.deepEqual(live.value, { a: "false", b: list });
 });
 
 test("in YAML, only quotes turn a setting into a string", async (t) => {

@@ -222,13 +222,13 @@ Deno.test("lock and elect refuse a name that has data under it", () =>
 Deno.test("lock --once-per runs its command until that has succeeded undisturbed", () =>
   withCluster(async (cluster) => {
     const outcomes: unknown[] = [];
-    for (const end of [3, "SIGTERM", 0, 0] as const) {
+    for (const end of [3, "SIGTERM", "SIGHUP", 0, 0] as const) {
       const args = "lock job --once-per 24h --ttl 3600 -- report".split(" ");
       const given = world({ args, overrides: { fetch: cluster.node("n1").fetch } });
       const start = () => {
         outcomes.push("started");
-        if (end === "SIGTERM") queueMicrotask(() => given.raise(end));
-        return ok(Promise.resolve(end === "SIGTERM" ? 0 : end));
+        if (typeof end === "string") queueMicrotask(() => given.raise(end));
+        return ok(Promise.resolve(typeof end === "string" ? 0 : end));
       };
       const program = {
         start,
@@ -241,7 +241,7 @@ Deno.test("lock --once-per runs its command until that has succeeded undisturbed
       outcomes.push(await run({ ...given.context, prepareProgram }));
       assert.equal(given.stderr(), "");
     }
-    assert.deepEqual(outcomes, ["started", 3, "started", 0, "started", 0, 0]);
+    assert.deepEqual(outcomes, ["started", 3, "started", 0, "started", 0, "started", 0, 0]);
   }));
 
 Deno.test("wrong arguments for leases and locks are refused before anything is sent", async () => {

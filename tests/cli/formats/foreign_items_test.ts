@@ -163,10 +163,10 @@ Deno.test("import accepts the JSON of list and get, and names the item that fail
         return [key, value];
       });
     assert.deepEqual(keyAndValue(again.stdout), keyAndValue(listed.stdout));
-    const long = [{ key: "ok", value: "" }, { key: "a".repeat(4097), value: "" }];
+    const long = [{ key: "ok", value: "" }, { key: "a", value: "a".repeat(2 ** 21) }];
     const refused = await on(cluster, ["import"], { stdin: JSON.stringify(long, null, 1) });
     assert.match(
       refused.stderr,
-      /^keva: line 1, item 2: The key has 4097 bytes.*\nkeva: stored 1 item /,
+      /^keva: line 1, item 2: .* bytes.*\nkeva: stored 1 item /,
     );
   }));

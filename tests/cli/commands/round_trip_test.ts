@@ -1,0 +1,58 @@
+/** Settings that leave as a file and come back harm neither their program nor its other files. */
+
+import assert from "node:assert/strict";
+import { test } from "./settings_site.ts";
+
+test("an edited .env file is not imported beside the nested keys that it came from", async (t) => {
+  const nested = () => t.keva("import --prefix p --format yaml", { stdin: "db: {host: old}" });
+  await nested();
+  const stdin = (await t.keva("export p --format env")).stdout.replace("old", "new");
+  const refused = await t.keva("import --prefix p --format env", { stdin });
+  assert.match(refused.stderr, /p.db.host and the new p.DB_HOST become one variable.* --prune/);
+  assert.deepEqual(await t.stored(), { "p/db/host": "old" });
+  await t.keva("import --prefix p --format env --prune", { stdin });
+  assert.equal((await nested()).exit, 1);
+  assert.deepEqual(await t.stored(), { "p/DB_HOST": "new" });
+});
+
+test("texts that differ only in their signs are imported side by side", async (t) => {
+  for (const name of ["Hello!", "Hello?"]) {
+    const stdin = JSON.stringify({ [name]: "x" });
+    assert.equal((await t.keva("import --prefix p --format json", { stdin })).exit, 0);
+  }
+});
+
+test("without a format, items replace only an earlier export", async (t) => {
+  await t.client.put("p/A", "2");
+  await Deno.writeTextFile(`${t.folder}/env.list`, "A=1\n");
+  assert.match((await t.keva("export p/ --file @/env.list")).stderr, /say its format/);
+  assert.equal(await Deno.readTextFile(`${t.folder}/env.list`), "A=1\n");
+  for (const flags of [" --format jsonl", ""]) {
+    assert.equal((await t.keva(`export p/ --file @/env.list${flags}`)).exit, 0);
+  }
+});
+
+test("a file of variables with a zero byte is refused, as its export would be", async (t) => {
+  for (const format of ["env", "docker"]) {
+    const { stderr } = await t.keva(`import --prefix p --format ${format}`, { stdin: "B=a\0b" });
+    assert.match(stderr, /line 1: B has a zero byte/);
+  }
+});
+
+test("settings in a folder named .done are no records of a job", async (t) => {
+  const settings = { jobs: { ".done": { 2024: "x" } } };
+  await t.keva("import --prefix p --format json", { stdin: JSON.stringify(settings) });
+  assert.deepEqual(JSON.parse((await t.keva("export p --format json")).stdout), settings);
+});
+
+test("the undo of an import is written at one revision too", async (t) => {
+  const stdin = Array.from({ length: 5_000 }, (_, at) => `V${at}=1\n`).join("");
+  const { stderr } = await t.keva("import --prefix p --format env", { stdin });
+  const undo = /keva (revert .*)/.exec(stderr)?.[1]?.replace(/ --endpoints \S+/, "");
+  assert.match((await t.keva(`${undo} --yes`)).stdout, /Reverted 5000 keys at revision \d+\.\n/);
+  assert.deepEqual(await t.stored(), {});
+});
+
+test("a forgotten -- before a command with options is named", async (t) => {
+  assert.match((await t.keva("run p/ sh -c true")).stderr, /Write -- before a command/);
+});
