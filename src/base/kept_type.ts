@@ -81,7 +81,7 @@ const KIND_TEXTS: Readonly<Record<StrictKind, string>> = {
   number: "a number such as 1.5",
   list: 'a list such as ["a", 1]',
   object: 'an object such as {"a": 1}',
-  null: "null, so it is open whether the new value is text",
+  null: "null, so it is open whether the new value is text (text/plain) or not (application/json)",
 };
 
 /** It quotes no value, which may be secret. */

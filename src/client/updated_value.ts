@@ -102,7 +102,8 @@ async function checkReading<T>(
   const text = readable(item).text().trim();
   if (await Promise.resolve(text as T).then(change).catch(() => result) === result) return;
   // Two results of a function that reads the clock or makes a random id cannot be compared.
-  if (await change(value as T) !== result) return;
+  // They are safe only if parsing has lost no digit.
+  if (String(value) === text && await change(value as T) !== result) return;
   throw invalidValue(
     `${
       printedKey(item.key)

@@ -240,6 +240,8 @@ test("an update does not guess whether 1.10 is a version", async (keva) => {
   await assert.rejects(keva.update("tag", (tag) => `${tag}-rc`), { code: "valueInvalid" });
   const bump = (tag: unknown) => String(tag).replace(/\d+$/, (last) => `${Number(last) + 1}`);
   await assert.rejects(keva.update("tag", bump), { code: "valueInvalid" });
+  const unique = (tag: unknown) => `${tag}-${crypto.randomUUID()}`;
+  await assert.rejects(keva.update("tag", unique), { code: "valueInvalid" });
   assert.equal(await keva.update("tag", (n) => (n * 2).toFixed(2)), "2.20");
   assert.equal(await keva.update("tag", () => "v3"), "v3");
 });

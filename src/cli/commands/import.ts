@@ -283,8 +283,8 @@ async function importChanges(
     changes.reduce((sum, one) => sum + historyBytesOf(one.key, one.replacedBytes), 0),
   );
   if (dryRun) return;
-  const typeOf = ({ key, contentType, isUntyped }: SourceItem) =>
-    !isUntyped || coversKey(permissions.read, key) ? contentType : undefined;
+  const typeOf = ({ key, contentType, isUntyped, isBareWord }: SourceItem) =>
+    !(isUntyped || isBareWord) || coversKey(permissions.read, key) ? contentType : undefined;
   const revisions: number[] = [];
   const progress = { revisions, isInDoubt: false };
   const scope = fits ? undoScopeOf(plan, { prefix }, { areKeysReadable: unseen === 0 }) : "none";

@@ -27,7 +27,13 @@ import { foldersOf } from "./import_clashes.ts";
 import { needsParts } from "./import_store.ts";
 import { wrongKeyLength } from "./item_line.ts";
 import type { Losses } from "./losses.ts";
-import { exportsAlike, readNested, TREE_FORMATS, writeNested } from "./nested.ts";
+import {
+  exportsAlike,
+  readNested,
+  TREE_FORMATS,
+  withFormerMembers,
+  writeNested,
+} from "./nested.ts";
 import { type FileOptions, FormatError, type TreeFormat } from "./tree.ts";
 import { variableValue } from "./variable_value.ts";
 
@@ -80,9 +86,11 @@ export async function readImportSource(
       items: entries.map(itemOf),
       replacementOf(stored, item) {
         if (!treeFormat) return retyped(stored, item);
-        if (exportsAlike(treeFormat, nameOf(item.key), [stored, item])) return stored;
+        const name = nameOf(item.key);
+        const next = prune ? item : withFormerMembers(treeFormat, name, [stored, item]);
+        if (exportsAlike(treeFormat, name, [stored, next])) return stored;
         checkBareWord(stored, item);
-        return item;
+        return next;
       },
       ...prune
         ? { prunes: (key) => format !== "dir" || hidden || !isHidden(nameOf(key)) }

@@ -37,10 +37,9 @@ export async function clashesOf(
       } ${what}; delete the former, as --prune does`,
     );
   for (const { key } of stored.filter(({ key }) => !changed.has(nameOf(key)))) {
-    const variable = variableName(nameOf(key));
-    const same = variables.get(variable);
-    // Other names that merely give the same variable, as texts do, may be no settings.
-    if (same && [key, same].map(nameOf).includes(variable)) {
+    const same = variables.get(variableName(nameOf(key)));
+    // Names with other signs, such as texts to translate, are not meant as variables.
+    if (same && [key, same].every((one) => /^[\w./-]+$/.test(nameOf(one)))) {
       add(key, same, "become one variable, which keva run refuses");
     }
     const inner = folders.get(nameOf(key));

@@ -155,6 +155,27 @@ function exportedValue(
   return { kind: "string", text: textOf(entry) };
 }
 
+/** The new value of a key. A mapping that is stored whole keeps the members that the file lacks. */
+export function withFormerMembers(
+  format: TreeFormat,
+  name: string,
+  [stored, next]: readonly [TypedBytes, TypedBytes],
+): TypedBytes {
+  if (![stored, next].every((one) => kindOf(one) === "object")) return next;
+  const [before, after] = [stored, next].map((one) =>
+    exportedValue(format, { ...one, name }, () => {})
+  );
+  return storedValue(format, merged(before, after as Tree), undefined);
+}
+
+function merged(before: Tree | undefined, after: Tree): Tree {
+  if (before?.kind !== "mapping" || after.kind !== "mapping") return after;
+  for (const [name, { value }] of after.members) {
+    before.members.set(name, { value: merged(before.members.get(name)?.value, value) });
+  }
+  return before;
+}
+
 /** Whether an export in this format has the same for both values of a key. */
 export function exportsAlike(
   format: TreeFormat,

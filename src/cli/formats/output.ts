@@ -51,7 +51,8 @@ export function unfinishedPath({ ports: { random } }: Context, path: string): st
   return `${path}.new-${random.bytes(4).toHex()}`;
 }
 
-const ITEM_START = '{"key';
+const ITEMS_OR_NOTHING = /^(\{"key(64)?":|$)/;
+const BEGINNING_BYTES = 16;
 
 /** Writes to a temporary file, which gets its final name when it is complete. */
 class FileOutput implements ExportWriter {
@@ -87,7 +88,7 @@ class FileOutput implements ExportWriter {
 
   async finish(): Promise<void> {
     const former = this.#formerBeginning();
-    if (this.#isFormatDefault && !ITEM_START.startsWith(former)) {
+    if (this.#isFormatDefault && !ITEMS_OR_NOTHING.test(former)) {
       throw usageError(
         `${printableText(this.#path)} is no earlier export of items; say its format with --format`,
       );
@@ -108,7 +109,7 @@ class FileOutput implements ExportWriter {
   #formerBeginning(): string {
     const { disk } = this.#context.ports;
     if (!disk.exists(this.#path) || (this.#offset > 0 && !this.#isFormatDefault)) return "";
-    const [file, bytes] = [disk.open(this.#path, "read"), new Uint8Array(ITEM_START.length)];
+    const [file, bytes] = [disk.open(this.#path, "read"), new Uint8Array(BEGINNING_BYTES)];
     try {
       return latin1Text(bytes.subarray(0, file.readAt(0, bytes)));
     } finally {

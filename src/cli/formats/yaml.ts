@@ -52,14 +52,16 @@ function isLiteral(text: string): boolean {
 
 /** Such as `no`, which is false in YAML 1.1, `010`, which is 8 there, and the hash `12e4567`. */
 const DOUBTFUL = /^(yes|no|on|off|[+-]?0(?!0*[0-7]$)[\d_]+|\d+e\d+|[+-]?\.(inf|nan))$/i;
+/** A symbol or a template, neither of which is a string to Ruby. */
+const RUBY = /^:[a-z_]|<%/i;
 const DOUBTFUL_VALUE =
-  "has a value such as no, 010, 1e3, .inf or <%= %>, on which programs disagree; " +
+  "has a value such as no, 010, 1e3, .inf, :name or <%= %>, on which programs disagree; " +
   "write true, false or a plain number, or put it in quotes";
 
 /** The members of a mapping are checked where that is read. */
 function hasDoubtful(tree: Tree): boolean {
   if (tree.kind === "list") return tree.items.some(hasDoubtful);
-  if (tree.kind === "string") return tree.isBare === true && tree.text.includes("<%");
+  if (tree.kind === "string") return tree.isBare === true && RUBY.test(tree.text);
   return tree.kind === "literal" && DOUBTFUL.test(tree.text);
 }
 
@@ -163,7 +165,9 @@ class Reader {
         const line = this.#lineAt(key.range[0]);
         if (hasDoubtful(tree)) this.#lose(line, `${name.text} ${DOUBTFUL_VALUE}`);
         // Few parsers take y and n for booleans, and they are common names.
-        if (name.kind === "literal" && literalOf(name.text, "yaml") && !/^[yn]$/i.test(name.text)) {
+        const isNoString = name.kind === "literal" && literalOf(name.text, "yaml") &&
+          !/^[yn]$/i.test(name.text);
+        if (isNoString || hasDoubtful(name)) {
           this.#lose(line, `the name ${name.text} would become a string; put it in quotes`);
         }
         addMember(mapping, name.text, { value: tree, line });
@@ -222,5 +226,7 @@ function nameOf(name: string, separator: string): string {
 
 function stringOf(text: string): string {
   const isPlain = /^[\p{L}_/][\p{L}\d_./@ -]*$/u.test(text) && !text.endsWith(" ");
-  return isPlain && !isLiteral(text) ? text : quoted(text);
+  if (isPlain && !isLiteral(text)) return text;
+  // Templates are expanded before YAML is parsed, so they must get no backslashes.
+  return text.includes('"') && /^[ -&(-~]*$/.test(text) ? `'${text}'` : quoted(text);
 }

@@ -163,13 +163,13 @@ export function parseSeconds(text: string): number {
   return secondsParser({ max: limits.ttlMsMax / 1000, maxText: "10y" })(text);
 }
 
-/** Like {@link parseSeconds}, but also for 0. */
 export function parseSecondOrMore(text: string): number {
   const seconds = parseSeconds(text);
   if (seconds >= 1) return seconds;
   throw new InvalidArgumentError("It must be at least 1 second.");
 }
 
+/** Like {@link parseSeconds}, but also for 0. */
 export function parseSecondsOrZero(text: string): number {
   return durationMs(text, "s") === 0 ? 0 : parseSeconds(text);
 }

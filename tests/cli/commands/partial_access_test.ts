@@ -136,6 +136,16 @@ test(
 );
 
 test(
+  "a caller that may only write changes no type by a typo",
+  "app/,write",
+  async ({ admin, job, write }) => {
+    await admin("put app/on true --content-type application/json");
+    write("app.yaml", "'on': flase");
+    assert.match((await job("import @app.yaml --prefix app/")).stderr, /holds a boolean/);
+  },
+);
+
+test(
   "writes in parts do not begin if a later part is forbidden",
   "app/,read app/a,write",
   async ({ admin, job, write }) => {

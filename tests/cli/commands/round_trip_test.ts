@@ -15,6 +15,33 @@ test("an edited .env file is not imported beside the nested keys that it came fr
   assert.deepEqual(await t.stored(), { "p/DB_HOST": "new" });
 });
 
+test("a setting that is spelled anew is not imported beside its former self", async (t) => {
+  const load = (stdin: string) => t.keva("import --prefix p --format yaml", { stdin });
+  await load("db: {max-size: 5}");
+  assert.match((await load("db: {max_size: 6}")).stderr, /become one variable/);
+});
+
+test("only --prune takes members out of a mapping that is stored whole", async (t) => {
+  const load = async (members: string, flags = "") => {
+    await t.keva(`import --prefix p --format yaml${flags}`, { stdin: `notes: {${members}}` });
+    return (await t.stored())["p/notes"];
+  };
+  await load("a.io/x: True, a.io/y: {b: 1, c: 2}");
+  const both = "{a.io/x: True, a.io/y: {b: 1, c: 3}, a.io/z: new}";
+  assert.deepEqual([await load("a.io/z: new, a.io/y: {c: 3}"), await load("")], [both, both]);
+  assert.equal(await load("a.io/z: new", " --prune"), '{"a.io/z":"new"}');
+});
+
+test("Ruby's symbols are refused, and its templates get no backslashes", async (t) => {
+  const load = (stdin: string) => t.keva("import --prefix p --format yaml", { stdin });
+  for (const text of [":queue: a", "level: :debug"]) {
+    assert.match((await load(text)).stderr, /line 1/);
+  }
+  const template = `pool: '<%= ENV.fetch("THREADS") %>'\n`;
+  await load(template);
+  assert.equal((await t.keva("export p --format yaml")).stdout, template);
+});
+
 test("texts that differ only in their signs are imported side by side", async (t) => {
   for (const name of ["Hello!", "Hello?"]) {
     const stdin = JSON.stringify({ [name]: "x" });
@@ -24,9 +51,11 @@ test("texts that differ only in their signs are imported side by side", async (t
 
 test("without a format, items replace only an earlier export", async (t) => {
   await t.client.put("p/A", "2");
-  await Deno.writeTextFile(`${t.folder}/env.list`, "A=1\n");
-  assert.match((await t.keva("export p/ --file @/env.list")).stderr, /say its format/);
-  assert.equal(await Deno.readTextFile(`${t.folder}/env.list`), "A=1\n");
+  for (const text of ["A=1\n", '{"keys":[]}']) {
+    await Deno.writeTextFile(`${t.folder}/env.list`, text);
+    assert.match((await t.keva("export p/ --file @/env.list")).stderr, /say its format/);
+    assert.equal(await Deno.readTextFile(`${t.folder}/env.list`), text);
+  }
   for (const flags of [" --format jsonl", ""]) {
     assert.equal((await t.keva(`export p/ --file @/env.list${flags}`)).exit, 0);
   }
