@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 75
     # .ci/run installs Debian's packages as root. Tests mount file systems and create namespaces.
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v4

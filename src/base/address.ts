@@ -37,9 +37,8 @@ export function normalizeHost(host: string): string {
   return parsedHost(`[${name}]`)?.slice(1, -1) ?? name;
 }
 
-/** The client runs on early versions of Node 20, which lack `URL.parse`. */
 function parsedHost(host: string): string | undefined {
-  return URL.canParse(`http://${host}`) ? new URL(`http://${host}`).hostname : undefined;
+  return URL.parse(`http://${host}`)?.hostname;
 }
 
 function withoutDot(name: string): string {

@@ -3,8 +3,6 @@
 import { lineTree, type Tree } from "./line_value.ts";
 import { isRoundedInteger, literalOf, type Syntax } from "./literals.ts";
 
-const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
-
 /** Whether values of this type are JSON. */
 export function isJsonType(contentType: string): boolean {
   return /^application\/([\w.-]+\+)?json\s*(;|$)/i.test(contentType);
@@ -53,18 +51,11 @@ function jsonOfTree(tree: Tree, syntax: Syntax): string {
   return `{${pairs}}`;
 }
 
-/** Node 20 shows a reviver no digits, so they come from a second copy that has them in strings. */
 function parseExactly(json: string): unknown {
-  const value: unknown = JSON.parse(json);
-  if (!/\d{16}/.test(json)) return value;
-  const copy = json.replace(STRING_OR_NUMBER, (one) => isRoundedInteger(one) ? `"${one}"` : one);
-  return copy === json ? value : withBigints(value, JSON.parse(copy));
-}
-
-function withBigints(value: unknown, copy: unknown): unknown {
-  if (typeof value === "number" && typeof copy === "string") return BigInt(copy);
-  if (typeof value !== "object" || value === null) return value;
-  const [members, others] = [value as Record<string, unknown>, copy as Record<string, unknown>];
-  for (const name of Object.keys(members)) members[name] = withBigints(members[name], others[name]);
-  return value;
+  if (!/\d{16}/.test(json)) return JSON.parse(json); // A reviver is several times slower.
+  return JSON.parse(
+    json,
+    (_, value, { source = "" }: { source?: string } = {}) =>
+      typeof value === "number" && isRoundedInteger(source) ? BigInt(source) : value,
+  );
 }

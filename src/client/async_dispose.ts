@@ -1,6 +1,6 @@
 /**
- * Defines `Symbol.asyncDispose` as Node does, where it is missing: before Node 20.4, under Jest and in
- * some browsers. What TypeScript makes of `await using` needs it. This must run before our classes.
+ * Defines `Symbol.asyncDispose` as Node does, where it is missing: in some browsers.
+ * What TypeScript makes of `await using` needs it. This must run before our classes.
  */
 
 if (Symbol.asyncDispose === undefined) {

@@ -15,7 +15,7 @@ import { invalidArgument, KevaError } from "./error.ts";
 import { json } from "./json_answer.ts";
 import { diff, history } from "./history.ts";
 import { Interruption } from "./interruption.ts";
-import { base64, bytesFromJsonField } from "./json_fields.ts";
+import { bytesFromJsonField } from "./json_fields.ts";
 import { LeaseKeeper, Stopwatch } from "./kept_lease.ts";
 import { bytesOf, bytesParameter, isBinary, keyTarget, withParameters } from "./key_target.ts";
 import { list, type ListPageFetcher, queryParametersForRead, revisionAt } from "./list.ts";
@@ -895,7 +895,7 @@ export class KevaClient {
     { key, ...question }: PolicyQuestion,
     options: CallOptions = {},
   ): Promise<PolicyVerdict> {
-    const keyBase64 = key && base64(bytesOf(key));
+    const keyBase64 = key && bytesOf(key).toBase64();
     const sent = jsonRequest({ ...question, keyBase64 });
     return await this.#json({ method: "POST", target: "/v1/policy/test", ...sent }, options);
   }

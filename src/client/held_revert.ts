@@ -9,7 +9,6 @@ import {
   EMPTY,
   growthBytesOf,
   hasPrefix,
-  latin1Bytes,
   limits,
   printedKey,
 } from "../base/mod.ts";
@@ -157,7 +156,7 @@ export class HeldRevert {
       },
     );
     for (const { prefix64, freeBytes } of quotas) {
-      const limited = latin1Bytes(atob(prefix64.replaceAll("-", "+").replaceAll("_", "/")));
+      const limited = Uint8Array.fromBase64(prefix64);
       const growthBytes = this.#writes.filter(({ key }) => hasPrefix(key, limited))
         .reduce((sum, one) => sum + (one.growthBytes ?? -Infinity), 0);
       if (growthBytes <= Math.max(0, freeBytes)) continue;

@@ -1,6 +1,6 @@
 /** Fields of the JSON that nodes send: bytes as text or base64, and lifetimes. */
 
-import { latin1Bytes, latin1Text, utf8 } from "../base/mod.ts";
+import { utf8 } from "../base/mod.ts";
 
 /** Reads bytes from the text field `name`, or else from the base64 field `${name}Base64`. */
 export function bytesFromJsonField(
@@ -9,7 +9,7 @@ export function bytesFromJsonField(
 ): Uint8Array | undefined {
   const [text, encoded] = [fields[name], fields[`${name}Base64`]];
   if (typeof text === "string") return utf8(text);
-  return typeof encoded === "string" ? latin1Bytes(atob(encoded)) : undefined;
+  return typeof encoded === "string" ? Uint8Array.fromBase64(encoded) : undefined;
 }
 
 /** Picks an item's lease or expiry time from its JSON fields. Empty if the item is permanent. */
@@ -18,9 +18,4 @@ export function pickLeaseOrExpiry(
 ): { readonly expiresMs?: number; readonly lease?: string } {
   if (typeof lease === "string") return { lease };
   return typeof expiresMs === "number" ? { expiresMs } : {};
-}
-
-/** Encodes with `btoa`, because Node 20 and some browsers lack `Uint8Array.toBase64`. */
-export function base64(bytes: Uint8Array): string {
-  return btoa(latin1Text(bytes));
 }

@@ -1,7 +1,6 @@
 /** Encodes keys and other bytes for URLs, so that URL parsers do not change them. */
 
 import { utf8 } from "../base/mod.ts";
-import { base64 } from "./json_fields.ts";
 import type { Bytes, Moment } from "./types.ts";
 import { invalidArgument } from "./error.ts";
 
@@ -62,11 +61,7 @@ export function typeNameOf(value: unknown): string {
 export function bytesParameter(name: string, bytes: Bytes | undefined): Record<string, string> {
   if (bytes === undefined) return {};
   if (typeof bytes === "string") return { [name]: encodeURIComponent(wellFormed(bytes)) };
-  const base64url = base64(bytesOf(bytes)).replaceAll("+", "-").replaceAll("/", "_").replaceAll(
-    "=",
-    "",
-  );
-  return { [`${name}64`]: base64url };
+  return { [`${name}64`]: bytesOf(bytes).toBase64({ alphabet: "base64url", omitPadding: true }) };
 }
 
 /** A query parameter with a revision, a time or an age. */

@@ -1,6 +1,5 @@
 /** Reads a list page by page. All pages show the revision of the first one. */
 
-import { latin1Bytes } from "../base/mod.ts";
 import { KevaError, notKevaError } from "./error.ts";
 import { bytesFromJsonField, pickLeaseOrExpiry } from "./json_fields.ts";
 import { bytesParameter, momentParameter, withParameters } from "./key_target.ts";
@@ -35,7 +34,7 @@ export async function* list(
     yield* entries.map(readable);
     if (next64 === undefined) return;
     left -= entries.length;
-    const after = latin1Bytes(atob(String(next64).replaceAll("-", "+").replaceAll("_", "/")));
+    const after = Uint8Array.fromBase64(String(next64), { alphabet: "base64url" });
     rest = { ...options, after, revision: Number(revision) };
   }
 }

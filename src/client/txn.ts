@@ -1,6 +1,6 @@
 /** Converts transactions to JSON, and their results from JSON. */
 
-import { base64, bytesFromJsonField, pickLeaseOrExpiry } from "./json_fields.ts";
+import { bytesFromJsonField, pickLeaseOrExpiry } from "./json_fields.ts";
 import type {
   Transaction,
   TransactionAnswer,
@@ -48,7 +48,7 @@ function encoded(operation: TransactionCheck | TransactionStep): Record<string, 
     if (value === undefined && LIMITS.includes(name)) throw undefinedOption(name);
     if (typeof value === "object" && !isBinary(value)) jsonText(value, `the ${name} of a step`);
     if (typeof value === "string") wellFormed(value);
-    if (isBinary(value)) fields[`${name}Base64`] = base64(bytesOf(value as Uint8Array));
+    if (isBinary(value)) fields[`${name}Base64`] = bytesOf(value as Uint8Array).toBase64();
     else if (name === "ttlMs" && value !== undefined) {
       fields["ttl"] = Math.round(Number(value)) / 1000;
     } else fields[name] = typeof value === "bigint" ? String(value) : value;

@@ -103,7 +103,7 @@ function fullPrefix(quota: PrefixQuotaView): Finding[] {
   // The command would take these for an option, a wildcard or a quoted key.
   const isMisread = prefix === undefined || /^-|^\$'|\*$/.test(prefix);
   const named = isMisread
-    ? `--key-base64 ${shellWord(prefixBase64 ?? base64Of(prefix))}`
+    ? `--key-base64 ${shellWord(prefixBase64 ?? utf8(prefix ?? "").toBase64())}`
     : prefixText(quota);
   return [{
     kind: "prefixQuota",
@@ -117,11 +117,6 @@ function fullPrefix(quota: PrefixQuotaView): Finding[] {
       prefix === "" || prefix?.endsWith("/") ? "" : " --raw-prefix"
     }`,
   }];
-}
-
-/** Uses `btoa`, because this also runs in browsers that lack `toBase64`. */
-function base64Of(text = ""): string {
-  return btoa(String.fromCharCode(...utf8(text)));
 }
 
 function endingCredentials(members: readonly Member[], leader: Member | undefined): Finding[] {

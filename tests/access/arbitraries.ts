@@ -1,6 +1,6 @@
 /** Generators of rules for property tests. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseRule, type Rule } from "../../src/access/mod.ts";
 
 export const NAMES = ["ann", "bob", "ops"] as const;

@@ -58,7 +58,7 @@ const who = fc.record({
 
 Deno.test("Permissions decides like Casbin, for keys and for ranges", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(rules(text), { maxLength: 12 }),
       who,
       fc.constantFrom(...ACTIONS),

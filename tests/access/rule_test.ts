@@ -16,8 +16,8 @@ import { rules } from "./arbitraries.ts";
 
 const anyBytes = fc.uint8Array({ maxLength: 20 }).map((bytes) => String.fromCharCode(...bytes));
 
-Deno.test("ruleText() and parseRule() are inverse, byte by byte", () => {
-  fc.assert(fc.property(rules(anyBytes), (rule) => {
+Deno.test("ruleText() and parseRule() are inverse, byte by byte", async () => {
+  await fc.assert(fc.property(rules(anyBytes), (rule) => {
     const text = ruleText(rule);
     assert.match(text, /^[\x20-\x7e]+$/);
     assert.deepEqual(parseRule(text), { ok: true, value: rule });
@@ -97,10 +97,10 @@ Deno.test("parseRule() reports in one sentence what is wrong", () => {
   }
 });
 
-Deno.test("each common name has a spelling of its own, which a rule keeps", () => {
+Deno.test("each common name has a spelling of its own, which a rule keeps", async () => {
   const parts = [...'aK*%2C,;" \t\n:ë\u0308\u212a\u00a0\u200c\ufeff\ud800', "😀", "role", "%2C"];
   const names = fc.array(fc.constantFrom(...parts), { maxLength: 5 }).map((all) => all.join(""));
-  fc.assert(
+  await fc.assert(
     fc.property(names, (commonName) => {
       const name = callerNameFromCommonName(commonName);
       if (!name.ok) return assert.match(commonName, /^$|^role *:|[\t\n\ud800]/u);

@@ -58,8 +58,8 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   wellFormed.map((value): Step => ({ write: (w) => w.text(value), read: (r) => r.text(), value })),
 );
 
-Deno.test("ByteReader reads what ByteWriter wrote, from any capacity on", () => {
-  fc.assert(fc.property(fc.array(step), fc.nat(40), (steps, capacityBytes) => {
+Deno.test("ByteReader reads what ByteWriter wrote, from any capacity on", async () => {
+  await fc.assert(fc.property(fc.array(step), fc.nat(40), (steps, capacityBytes) => {
     const writer = new ByteWriter(capacityBytes);
     for (const { write } of steps) write(writer);
     const length = writer.length;
@@ -80,9 +80,9 @@ Deno.test("ByteWriter finish() hands its buffer over, reset() and pad() leave no
   assert.deepEqual([...writer.view()], [7, 0, 0, 0, 0, 0, 0, 0]);
 });
 
-Deno.test("ByteWriter pieces() are the same bytes, whichever of them were not copied", () => {
+Deno.test("ByteWriter pieces() are the same bytes, whichever of them were not copied", async () => {
   const hash = nativeHash();
-  fc.assert(fc.property(fc.array(step), fc.nat(12), (steps, longBytesMin) => {
+  await fc.assert(fc.property(fc.array(step), fc.nat(12), (steps, longBytesMin) => {
     const [whole, writer] = [new ByteWriter(), new ByteWriter(4, longBytesMin)];
     writer.raw(new Uint8Array(20)).reset();
     for (const one of [whole, writer]) {
@@ -124,17 +124,17 @@ Deno.test("fromUtf8() keeps a byte order mark and refuses what is no UTF-8", () 
   assert.equal(fromUtf8(Uint8Array.of(0xc0, 0x80)).ok, false);
 });
 
-Deno.test("printable() gives one line of ASCII for any bytes", () => {
-  fc.assert(fc.property(fc.uint8Array(), (bytes) => {
+Deno.test("printable() gives one line of ASCII for any bytes", async () => {
+  await fc.assert(fc.property(fc.uint8Array(), (bytes) => {
     assert.match(printable(bytes, 1_000), /^[\x20-\x7e]*$/);
   }));
   assert.equal(printable(utf8("a\\b\n\x1b[0m")), "a\\x5cb\\x0a\\x1b[0m");
   assert.equal(printable(utf8("abcdef"), 2), "ab… (6 bytes)");
 });
 
-Deno.test("latin1Text() and latin1Bytes() undo each other, and keep the order of bytes", () => {
+Deno.test("latin1Text() and latin1Bytes() undo each other, and keep the order of bytes", async () => {
   const bytes = fc.uint8Array({ maxLength: 3_000 });
-  fc.assert(fc.property(bytes, bytes, (a, b) => {
+  await fc.assert(fc.property(bytes, bytes, (a, b) => {
     assert.deepEqual(latin1Bytes(latin1Text(a)), a);
     assert.equal(latin1Text(a) < latin1Text(b), compareBytes(a, b) < 0);
   }));

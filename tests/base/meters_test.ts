@@ -29,10 +29,10 @@ for (const [value, bucket] of BUCKETS) {
   });
 }
 
-Deno.test("Histogram counts every value once, in the first bucket that can hold it", () => {
+Deno.test("Histogram counts every value once, in the first bucket that can hold it", async () => {
   const values = fc.array(fc.double({ min: 0, max: 1e9, noNaN: true }), { maxLength: 50 });
   const bounds = fc.uniqueArray(fc.integer({ min: 1, max: 1000 }), { minLength: 1, maxLength: 9 });
-  fc.assert(fc.property(values, bounds, (values, bounds) => {
+  await fc.assert(fc.property(values, bounds, (values, bounds) => {
     bounds.sort((a, b) => a - b);
     const histogram = new Histogram(bounds);
     for (const value of values) histogram.observe(value);
@@ -73,16 +73,18 @@ for (const [values, q, expected] of QUANTILES) {
   });
 }
 
-Deno.test("quantile() is never below the bucket of the true one, nor above it", () => {
+Deno.test("quantile() is never below the bucket of the true one, nor above it", async () => {
   const values = fc.array(fc.double({ min: 0, max: 4, noNaN: true }), { minLength: 1 });
-  fc.assert(fc.property(values, fc.double({ min: 0.01, max: 1, noNaN: true }), (values, q) => {
-    const estimate = quantile(histogramOf(...values).snapshot(), q) as number;
-    values.sort((a, b) => a - b);
-    const exact = values[Math.ceil(q * values.length) - 1] as number;
-    const above = BOUNDS.find((bound) => exact <= bound) as number;
-    const below = BOUNDS[BOUNDS.indexOf(above) - 1] ?? 0;
-    assert.ok(estimate >= below && estimate <= above, `${estimate} for ${exact}`);
-  }));
+  await fc.assert(
+    fc.property(values, fc.double({ min: 0.01, max: 1, noNaN: true }), (values, q) => {
+      const estimate = quantile(histogramOf(...values).snapshot(), q) as number;
+      values.sort((a, b) => a - b);
+      const exact = values[Math.ceil(q * values.length) - 1] as number;
+      const above = BOUNDS.find((bound) => exact <= bound) as number;
+      const below = BOUNDS[BOUNDS.indexOf(above) - 1] ?? 0;
+      assert.ok(estimate >= below && estimate <= above, `${estimate} for ${exact}`);
+    }),
+  );
 });
 
 Deno.test("RecentHistogram forgets what is older than the period before the present one", () => {

@@ -59,8 +59,8 @@ Deno.test("parsePem() sees which key OpenSSL has protected by a passphrase", () 
   ]);
 });
 
-Deno.test("parsePem() takes any text, and what pemText() writes comes back", () => {
-  fc.assert(fc.property(fc.string(), fc.uint8Array({ minLength: 1 }), (around, bytes) => {
+Deno.test("parsePem() takes any text, and what pemText() writes comes back", async () => {
+  await fc.assert(fc.property(fc.string(), fc.uint8Array({ minLength: 1 }), (around, bytes) => {
     parsePem(one.slice(0, 40) + around + two.slice(20));
     const parsed = parsePem(pemText({ ...first, bytes }));
     return parsed.ok && parsed.value[0]?.bytes.toHex() === bytes.toHex();

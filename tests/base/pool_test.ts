@@ -35,8 +35,8 @@ const greedy = fc.array(
   },
 );
 
-Deno.test("Pool stays within its reserve, and has room for a newcomer of a higher rank", () => {
-  fc.assert(fc.property(fc.integer({ min: 128, max: 2_000 }), greedy, (max, accounts) => {
+Deno.test("Pool stays within its reserve, and has room for a newcomer of a higher rank", async () => {
+  await fc.assert(fc.property(fc.integer({ min: 128, max: 2_000 }), greedy, (max, accounts) => {
     const pool = new Pool("watches", max);
     let hasOnlyStrangers = true;
     for (const [id, { isStranger, amount }] of accounts.entries()) {
@@ -54,8 +54,8 @@ Deno.test("Pool has room for a named newcomer after any number of strangers", ()
   assert.equal(takeAll(pool, "newcomer"), 3);
 });
 
-Deno.test("Pool has room for a newcomer of the same rank until halving has used up the reserve", () => {
-  fc.assert(fc.property(fc.integer({ min: 7, max: 13 }), fc.boolean(), (bits, isStranger) => {
+Deno.test("Pool has room for a newcomer of the same rank until halving has used up the reserve", async () => {
+  await fc.assert(fc.property(fc.integer({ min: 7, max: 13 }), fc.boolean(), (bits, isStranger) => {
     const pool = new Pool("watches", 2 ** bits);
     for (let id = 0; id < bits - 2; id++) {
       assert.ok(takeAll(pool, isStranger ? addressAccount(`${id}`) : `${id}`) > 0);
@@ -63,14 +63,14 @@ Deno.test("Pool has room for a newcomer of the same rank until halving has used 
   }));
 });
 
-Deno.test("Pool finds the same largest account in whatever order the accounts came", () => {
+Deno.test("Pool finds the same largest account in whatever order the accounts came", async () => {
   const account = fc.string({ maxLength: 2 }).chain((name) =>
     fc.constantFrom(name, addressAccount(name))
   );
   const holdings = fc.uniqueArray(fc.tuple(account, fc.integer({ min: 1, max: 3 })), {
     selector: ([name]) => name,
   });
-  fc.assert(fc.property(holdings, (all) => {
+  await fc.assert(fc.property(holdings, (all) => {
     assert.equal(poolOf(all).largest(), poolOf(all.toReversed()).largest());
   }));
 });

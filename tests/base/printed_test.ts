@@ -19,8 +19,8 @@ function keyOf(printed: string): Uint8Array {
   return quoted.value ?? utf8(printed);
 }
 
-Deno.test("a printed key names the key, whatever its bytes", () => {
-  fc.assert(fc.property(bytes, (key) => {
+Deno.test("a printed key names the key, whatever its bytes", async () => {
+  await fc.assert(fc.property(bytes, (key) => {
     const printed = printedKey(key);
     assert.deepEqual(keyOf(printed), key);
     assert.doesNotMatch(printed, /(?! )[\p{C}\p{Z}]/u, "it is one harmless line");
@@ -104,13 +104,13 @@ async function pasted(
 const isPlain = (text: string) => printedKey(utf8(text)) === text;
 
 /** Words of the signs whose meaning depends on their place. */
-const WORDS = fc.sample(
+const WORDS = await fc.sample(
   fc.string({
     unit: fc.constantFrom(..."ab1é/.,:=+-%@#~^!${}{}[]", "..", "a=", "root"),
     minLength: 1,
     maxLength: 7,
   }),
-  5_000,
+  { numRuns: 5_000 },
 );
 
 for (const [name, need] of [["bash", BASH], ["zsh", ZSH]] as const) {

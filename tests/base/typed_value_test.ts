@@ -38,11 +38,11 @@ Deno.test("parseTypedValue() leaves files and unclear spellings as text", () => 
   }
 });
 
-Deno.test("jsonFault() agrees with JSON.parse, and names the place", () => {
+Deno.test("jsonFault() agrees with JSON.parse, and names the place", async () => {
   assert.equal(jsonFault('{\n "a": 1,,}')?.text, 'unexpected "," in line 2, column 9');
   assert.equal(jsonFault("[1")?.text, "unexpected end in line 1, column 3");
   const char = fc.constantFrom("", ...'[]{},:"\\\n 0-.e');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.json(), fc.nat(), char, (json, place, char) => {
       const at = place % (json.length + 1);
       const text = json.slice(0, at) + char + json.slice(at + 1);

@@ -63,18 +63,3 @@ Deno.test("a token for this machine does not go to a proxy on another one", asyn
   const text = await printed(Deno.execPath(), { args: ["eval", program], cwd: ROOT, env });
   assert.equal(text, "tlsRequired\nnull\nnull\n");
 });
-
-Deno.test("the rule works without URL.parse, as on Node 20.1", async () => {
-  const { parse } = URL;
-  Reflect.set(URL, "parse", undefined);
-  try {
-    const { keva } = clientOf({
-      endpoints: ["127.0.0.1:1", "[::1]:1"],
-      token: "t",
-      discover: false,
-    });
-    assert.deepEqual(await keva.put("k", "v"), { revision: 1 });
-  } finally {
-    URL.parse = parse;
-  }
-});

@@ -14,7 +14,7 @@ Deno.test("KevaClient.list() returns the same folders with pages of any size", (
       limit: fc.integer({ min: 1, max: 30 }),
     });
     await fc.assert(
-      fc.asyncProperty(folderKeys, folderQueries, sizes, async (keys, query, size) => {
+      fc.property(folderKeys, folderQueries, sizes, async (keys, query, size) => {
         const puts = keys.map((key) => ({ op: "put", key, value: key } as const));
         await cluster.client().txn({
           then: [{ op: "delete-range", start: "\0", all: true }, ...puts],

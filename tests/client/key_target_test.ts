@@ -26,14 +26,14 @@ function throughUrl(target: string): string {
   return url.pathname + url.search;
 }
 
-Deno.test("keyTarget() returns targets that a URL parser does not change", () => {
+Deno.test("keyTarget() returns targets that a URL parser does not change", async () => {
   const dots = fc.array(fc.constantFrom(0x2e, 0x2f, 0x25, 0x32, 0x65), {
     minLength: 1,
     maxLength: 8,
   })
     .map((bytes) => Uint8Array.from(bytes));
   const key = fc.oneof(fc.uint8Array({ minLength: 1, maxLength: 64 }), dots);
-  fc.assert(
+  await fc.assert(
     fc.property(key, (bytes) => {
       const target = keyTarget(bytes);
       assert.equal(throughUrl(target), target);
@@ -43,9 +43,9 @@ Deno.test("keyTarget() returns targets that a URL parser does not change", () =>
   );
 });
 
-Deno.test("keyTarget() returns different targets for different keys", () => {
+Deno.test("keyTarget() returns different targets for different keys", async () => {
   const bytes = fc.uint8Array({ minLength: 1, maxLength: 3 });
-  fc.assert(fc.property(bytes, bytes, (a, b) => {
+  await fc.assert(fc.property(bytes, bytes, (a, b) => {
     return `${a}` === `${b}` || keyTarget(a) !== keyTarget(b);
   }));
 });

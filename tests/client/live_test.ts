@@ -1,7 +1,7 @@
 /** Live objects, against a cluster in memory. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { z } from "zod";
 import { NameTree } from "../../src/base/mod.ts";
 import { snapshotOf } from "../../src/client/live_snapshots.ts";
@@ -127,13 +127,13 @@ Deno.test("a live object goes on after an outage, a reset and a refused token", 
     }
   }));
 
-Deno.test("the object does not depend on the order of the changes, and has every name", () => {
+Deno.test("the object does not depend on the order of the changes, and has every name", async () => {
   const name = fc.string({ unit: fc.constantFrom("a", "b", "/", "a/"), maxLength: 4 });
   const flat = (value: unknown, path: string): unknown[][] =>
     typeof value === "object"
       ? Object.entries(value!).flatMap(([name, one]) => flat(one, `${path}/${name}`))
       : [[path.slice(1), value]];
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(name, fc.option(fc.nat(9), { freq: 2 })), { maxLength: 80, size: "max" }),
       (changes) => {

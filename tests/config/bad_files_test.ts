@@ -331,7 +331,7 @@ Deno.test("loadConfig() names the variable or flag with an invalid value", () =>
   ]);
 });
 
-Deno.test("loadConfig() never throws, whatever is in the file", () => {
+Deno.test("loadConfig() never throws, whatever is in the file", async () => {
   const line = fc.oneof(
     fc.constantFrom("[[node]]", "[node]", "[log]", "[limits]", "node = []", "node.a.b = {x = 1}"),
     fc.tuple(
@@ -357,7 +357,7 @@ Deno.test("loadConfig() never throws, whatever is in the file", () => {
     ).map((pair) => pair.join(" = ")),
     fc.string(),
   );
-  fc.assert(fc.property(fc.array(line, { maxLength: 12 }), (lines) => {
+  await fc.assert(fc.property(fc.array(line, { maxLength: 12 }), (lines) => {
     problems(lines.join("\n"));
   }));
 });

@@ -12,10 +12,10 @@ export function hashSuite(name: string, make: () => Hash): void {
     assert.equal(hash.crc32(new Uint8Array(32)), 0x190a55ad);
   });
 
-  Deno.test(`${name} crc32() continues from a seed`, () => {
+  Deno.test(`${name} crc32() continues from a seed`, async () => {
     const hash = make();
     const bytes = fc.uint8Array({ maxLength: 64, size: "max" }); // short ones take another path
-    fc.assert(fc.property(bytes, bytes, (a, b) => {
+    await fc.assert(fc.property(bytes, bytes, (a, b) => {
       return hash.crc32(b, hash.crc32(a)) === hash.crc32(concat([a, b]));
     }));
   });

@@ -5,9 +5,9 @@ import type { Random } from "../../src/base/mod.ts";
 import { fc } from "../support/property.ts";
 
 export function randomSuite(name: string, make: () => Random): void {
-  Deno.test(`${name} below() stays inside its bound`, () => {
+  Deno.test(`${name} below() stays inside its bound`, async () => {
     const random = make();
-    fc.assert(fc.property(fc.integer({ min: 1, max: 2 ** 32 }), (bound) => {
+    await fc.assert(fc.property(fc.integer({ min: 1, max: 2 ** 32 }), (bound) => {
       const drawn = random.below(bound);
       return Number.isInteger(drawn) && drawn >= 0 && drawn < bound;
     }));

@@ -8,7 +8,6 @@ import { BROWSER, openBrowser } from "./browser/chromium.ts";
 import { CLIENT, DENO, env, RUN, script } from "./deno_kv/counters.ts";
 import { clusterTest, type Node } from "./support/cluster.ts";
 import { textOf } from "./support/kv.ts";
-import { forNode } from "./support/node_program.ts";
 import { output, printed, RunningProcess } from "./support/process.ts";
 import { clientTls, newCertificates, replaceFile, TLS, writePair } from "./support/tls.ts";
 
@@ -20,11 +19,10 @@ clusterTest(
     const [leader, [follower]] = [await cluster.leader(), await cluster.followers() as [Node]];
     const results = async (command: string, ...args: string[]): Promise<Record<string, string>> =>
       JSON.parse(await printed(command, { args, env }));
-    const program = await forNode(CLIENT, cluster.directory);
     const [local, ...remote] = await Promise.all([
       results(DENO, ...RUN, CLIENT, "cases", ":memory:"),
       results(DENO, ...RUN, CLIENT, "cases", `http://${follower.endpoint}/deno/a`),
-      results("node", program, "cases", `http://${leader.endpoint}/deno/a.b/`),
+      results("node", CLIENT, "cases", `http://${leader.endpoint}/deno/a.b/`),
     ]);
     assert.equal(Object.values(local).filter((result) => result === '"refused"').length, 3);
     console.log(`cases: ${remote.map((one) => Object.keys(one).length).join(" and ")}`);

@@ -30,7 +30,7 @@ clusterTest("differential: leader and followers answer random calls as etcd does
 }, async ({ cluster }) => {
   await using etcd = await Etcd.start();
   await cluster.start();
-  const compare = await comparer(cluster, etcd);
+  const compare = comparer(cluster, etcd);
   const { difference, tally } = await compare({ seed: SEED, calls: 2_500 });
   assert.ok(difference === undefined, difference);
   for (const outcome of OUTCOMES) {
@@ -46,7 +46,7 @@ clusterTest("differential: every planted fault is found", {
 }, async ({ cluster }) => {
   await using etcd = await Etcd.start();
   await cluster.start();
-  const compare = await comparer(cluster, etcd);
+  const compare = comparer(cluster, etcd);
   for (const fault of Object.keys(FAULTS) as Fault[]) {
     const { difference = "" } = await compare({ seed: SEED, calls: 5_000, fault });
     assert.match(difference, FAULTS[fault].found, fault);

@@ -8,7 +8,6 @@ import { freePort } from "../support/ports.ts";
 import type { WireJob, WireReport } from "./differential/wire.ts";
 import { type Cluster, clusterTest, type Node, PATIENT } from "./support/cluster.ts";
 import { Etcd } from "./support/etcd.ts";
-import { forNode } from "./support/node_program.ts";
 import { printed } from "./support/process.ts";
 
 /** The differences that the manual lists: the calls, and what Keva sends for them. */
@@ -34,7 +33,7 @@ async function assertAlike(
   { directory }: Cluster,
   jobs: [etcd: WireJob, keva: WireJob],
 ): Promise<void> {
-  const program = await forNode(`${ROOT}/tests/e2e/differential/wire.ts`, directory);
+  const program = `${ROOT}/tests/e2e/differential/wire.ts`;
   const [etcd = {}, keva = {}]: WireReport[] = await Promise.all(
     jobs.map(async (job) =>
       JSON.parse(await printed("node", { args: [program, JSON.stringify(job)], cwd: directory }))

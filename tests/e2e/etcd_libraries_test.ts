@@ -6,7 +6,6 @@ import { PYTHON_ETCD3 } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
 import { clusterTest, PATIENT } from "./support/cluster.ts";
 import { textOf } from "./support/kv.ts";
-import { forNode } from "./support/node_program.ts";
 import { printed } from "./support/process.ts";
 
 const PROGRAMS = `${ROOT}/tests/e2e/etcd_clients`;
@@ -56,7 +55,7 @@ clusterTest("npm's etcd3: keys, watches, leases, locks, transactions and an elec
   const token = textOf(
     (await cluster.keva(["token", "create", "js", "--prefix", "*", ...operator])).stdout,
   ).trim();
-  const program = await forNode(`${PROGRAMS}/npm_etcd3.ts`, cluster.directory);
+  const program = `${PROGRAMS}/npm_etcd3.ts`;
   const args = [program, token, ...cluster.nodes.map(({ endpoint }) => endpoint)];
   assert.equal(await printed("node", { args }), "3");
 });

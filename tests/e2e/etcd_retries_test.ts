@@ -17,7 +17,6 @@ import { until } from "../support/wait.ts";
 import { Mesh } from "./chaos/mesh.ts";
 import { type Node, PATIENT, withCluster } from "./support/cluster.ts";
 import { GO, GO_ENV } from "./support/go.ts";
-import { forNode } from "./support/node_program.ts";
 import { printed, RunningProcess } from "./support/process.ts";
 
 const PROGRAMS = `${ROOT}/tests/e2e/etcd_clients`;
@@ -64,17 +63,12 @@ Deno.test("npm's etcd3 repeats no write whose outcome is unknown, but one that w
   using node = await fakeNode();
   using drained = await fakeNode();
   await drained.replica.drain();
-  const directory = await Deno.makeTempDir({ prefix: "keva-etcd3-" });
-  try {
-    const program = await forNode(`${PROGRAMS}/npm_etcd3_put.ts`, directory);
-    const put = () => printed("node", { args: [program, drained.endpoint, node.endpoint] });
-    assert.equal(await put(), "ok");
-    node.replica.failure = LOST;
-    assert.match(await put(), /etcdserver: request timed out/);
-    assert.equal(node.replica.commands.length, 2);
-  } finally {
-    await Deno.remove(directory, { recursive: true });
-  }
+  const program = `${PROGRAMS}/npm_etcd3_put.ts`;
+  const put = () => printed("node", { args: [program, drained.endpoint, node.endpoint] });
+  assert.equal(await put(), "ok");
+  node.replica.failure = LOST;
+  assert.match(await put(), /etcdserver: request timed out/);
+  assert.equal(node.replica.commands.length, 2);
 });
 
 testWith(

@@ -6,7 +6,6 @@ import { CURL, program } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
 import { freePort } from "../support/ports.ts";
 import { clusterTest } from "./support/cluster.ts";
-import { forNode } from "./support/node_program.ts";
 import { printed, RunningProcess } from "./support/process.ts";
 import { clientTls, newCertificates, replaceFile, TLS, writePair } from "./support/tls.ts";
 
@@ -41,7 +40,7 @@ clusterTest("gRPC: grpc-js calls every method, with certificates and a policy of
   ];
   replaceFile(`${cluster.directory}/policy.csv`, rules.join("\n"));
   await cluster.start();
-  const program = await forNode(`${ROOT}/tests/e2e/grpc/client.ts`, cluster.directory);
+  const program = `${ROOT}/tests/e2e/grpc/client.ts`;
   const args = [
     program,
     `localhost:${cluster.node("n2").userPort}`,

@@ -13,7 +13,6 @@ import { freePort } from "../support/ports.ts";
 import { installed, RUNTIMES, TOOLS } from "../support/runtimes.ts";
 import { until } from "../support/wait.ts";
 import { output, RunningProcess } from "./support/process.ts";
-import { forNode } from "./support/node_program.ts";
 
 const PACKAGES = ["keva", "keva-client"].map((name) => `./${name}-${manifest.version}.tgz`);
 const ENV = { NO_COLOR: "1", NO_PROXY: "127.0.0.1", DO_NOT_TRACK: "1", DENO_NO_UPDATE_CHECK: "1" };
@@ -108,7 +107,7 @@ for (const { name, program, needs, ...args } of RUNTIMES) {
     await runTests(program, ...args.test);
   });
 
-  if (name.startsWith("Node")) {
+  if (name === "Node") {
     packageTest(
       `${name}: they work under Jest`,
       [...needs, installed(JEST)],
@@ -163,7 +162,7 @@ Deno.test("on Node, a burst of calls shares its TLS connections", () =>
   withSite(async ({ directory, endpoint, allow, issue }) => {
     await issue("shop");
     await allow("shop");
-    const program = await forNode(`${import.meta.dirname}/testdata/burst.ts`, directory);
+    const program = `${import.meta.dirname}/testdata/burst.ts`;
     const connections = Number(
       await run(["node", program, endpoint, directory, `127.0.0.1:${freePort()}`]),
     );

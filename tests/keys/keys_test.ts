@@ -29,8 +29,8 @@ Deno.test("parsePublicKey() and fingerprint() agree with ssh-keygen", () => {
   assert.equal(fingerprint(nativeHash(), key), PRINT);
 });
 
-Deno.test("parsePublicKey() reads what publicKeyLine() writes", () => {
-  fc.assert(fc.property(bytes32, word, (bytes, comment) => {
+Deno.test("parsePublicKey() reads what publicKeyLine() writes", async () => {
+  await fc.assert(fc.property(bytes32, word, (bytes, comment) => {
     const key = value(parsePublicKey(publicKeyLine({ bytes, comment })));
     return hex(key.bytes) === hex(bytes) && key.comment === comment;
   }));
@@ -92,8 +92,8 @@ Deno.test("parseAuthorisedKeys() ignores a key that is repeated for the same nod
   assert.deepEqual(parsed.value.map(({ node, line }) => [node, line]), [["host1", 1]]);
 });
 
-Deno.test("parseAuthorisedKeys() never throws", () => {
-  fc.assert(fc.property(fc.string({ unit: "binary" }), (text) => {
+Deno.test("parseAuthorisedKeys() never throws", async () => {
+  await fc.assert(fc.property(fc.string({ unit: "binary" }), (text) => {
     const parsed = parseAuthorisedKeys(text);
     return parsed.ok || parsed.error.length > 0;
   }));
@@ -131,9 +131,9 @@ Deno.test("parsePrivateKey() explains invalid files without revealing the key", 
   }
 });
 
-Deno.test("parsePrivateKey() never throws", () => {
+Deno.test("parsePrivateKey() never throws", async () => {
   const text = read("plain");
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(text.length), fc.nat(8), fc.string(), (at, length, other) => {
       parsePrivateKey(text.slice(0, at) + other + text.slice(at + length));
       parsePublicKey(other);

@@ -1,6 +1,6 @@
 /** Random values of the state machine's types, for property tests. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { utf8 } from "../../src/base/mod.ts";
 import type {
   Check,

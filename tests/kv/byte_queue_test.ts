@@ -22,9 +22,9 @@ const length = fc.oneof(
   { weight: 1, arbitrary: fc.nat(140_000) },
 );
 
-Deno.test("ByteQueue is a queue, and finds each record by its place", () => {
+Deno.test("ByteQueue is a queue, and finds each record by its place", async () => {
   const step = fc.oneof({ weight: 3, arbitrary: length }, fc.constant("shift" as const));
-  fc.assert(fc.property(fc.array(step, { maxLength: 100 }), (steps) => {
+  await fc.assert(fc.property(fc.array(step, { maxLength: 100 }), (steps) => {
     const queue = new ByteQueue(lengthAt);
     const model: { place: QueuePosition; record: Uint8Array }[] = [];
     let last = -1;

@@ -54,9 +54,9 @@ Deno.test("locks have room beyond the quota for keys, and nothing else can use i
     }),
     { minLength: 1, maxLength: 2 },
   );
-  await withLimits({ lockBytesMax: 140 }, () => {
+  await withLimits({ lockBytesMax: 140 }, async () => {
     let mostKeys = 0;
-    fc.assert(fc.property(fc.array(changes, { maxLength: 60, size: "max" }), (writes) => {
+    await fc.assert(fc.property(fc.array(changes, { maxLength: 60, size: "max" }), (writes) => {
       const shared = withRoomFor(1);
       shared.apply(by("ann", grant(1n)));
       for (const all of writes) {

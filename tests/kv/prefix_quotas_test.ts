@@ -179,9 +179,9 @@ const CHANGES = fc.array(
 );
 
 Deno.test("no sequence of writes uses the room for locks to grow any further", async () => {
-  await withLimits({ lockBytesMax: 200 }, () => {
+  await withLimits({ lockBytesMax: 200 }, async () => {
     let mostBytes = 0;
-    fc.assert(fc.property(fc.array(CHANGES, { maxLength: 60, size: "max" }), (writes) => {
+    await fc.assert(fc.property(fc.array(CHANGES, { maxLength: 60, size: "max" }), (writes) => {
       const shared = fullCluster();
       for (const changes of writes) {
         const mutations = changes.map(({ key, bytes, lifetime }) =>

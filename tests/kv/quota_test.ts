@@ -70,10 +70,10 @@ const steps = fc.record({
   ),
 });
 
-Deno.test("a command is refused exactly if it adds data and leaves more than the quota", () => {
+Deno.test("a command is refused exactly if it adds data and leaves more than the quota", async () => {
   const seen = new Set<string>();
   const total = (sizes: Map<string, number>) => sizes.values().reduce((a, b) => a + b, 0);
-  fc.assert(fc.property(fc.array(steps, { maxLength: 30, size: "max" }), (all) => {
+  await fc.assert(fc.property(fc.array(steps, { maxLength: 30, size: "max" }), (all) => {
     let [state, quotaBytes, sizes] = [stateOf(3, 200), 200, new Map<string, number>()];
     for (const { form, quota, isReloaded, changes } of all) {
       if (quota !== null) setQuota(state, quotaBytes = quota);

@@ -192,8 +192,8 @@ const STEPS = fc.array(
 
 Deno.test("a state that is loaded from a snapshot forgets and refuses exactly like the original", async () => {
   const small = { requestsMax: 4, requestsBytesMax: 200, leasesMax: 8, requestRetentionMs: 60 };
-  await withLimits(small, () => {
-    fc.assert(
+  await withLimits(small, async () => {
+    await fc.assert(
       fc.property(STEPS, fc.nat(30), (steps, raisedAt) => {
         const [original, loaded] = [new SharedState(3), new SharedState(3)];
         for (const [at, { caller, key, dice }] of steps.entries()) {

@@ -41,8 +41,8 @@ function stateOf(...commands: (Mutation | null)[]): KvState {
   return state;
 }
 
-Deno.test("KvState does what a plain map does, for any commands (S1, S2, S3)", () => {
-  fc.assert(
+Deno.test("KvState does what a plain map does, for any commands (S1, S2, S3)", async () => {
+  await fc.assert(
     fc.property(fc.array(command, { maxLength: 30 }), (commands) => {
       const state = new KvState(hash);
       const model = new Model();
@@ -66,9 +66,9 @@ Deno.test("KvState does what a plain map does, for any commands (S1, S2, S3)", (
   );
 });
 
-Deno.test("KvState digest() is the same for the same state, whatever order led to it", () => {
+Deno.test("KvState digest() is the same for the same state, whatever order led to it", async () => {
   const puts = fc.uniqueArray(key, { selector: String, minLength: 2, maxLength: 10 });
-  fc.assert(fc.property(puts, fc.nat(), (keys, turn) => {
+  await fc.assert(fc.property(puts, fc.nat(), (keys, turn) => {
     // One command writes all keys, so that every order of them gives the same revisions.
     const mutations = keys.map((key): Mutation => (
       { kind: "put", key, value: key, contentType: "" }
@@ -125,8 +125,8 @@ Deno.test("KvState digest() differs when anything differs", () => {
   assert.equal(new Set(digests).size, digests.length);
 });
 
-Deno.test("KvState digest() and size fit the items after any commands", () => {
-  fc.assert(fc.property(fc.array(unnamedCommand, { maxLength: 20 }), (commands) => {
+Deno.test("KvState digest() and size fit the items after any commands", async () => {
+  await fc.assert(fc.property(fc.array(unnamedCommand, { maxLength: 20 }), (commands) => {
     const state = new KvState(hash);
     for (const [at, command] of commands.entries()) state.apply(at + 1, stamped(command, at));
     const model = new Model();

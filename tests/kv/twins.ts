@@ -73,7 +73,7 @@ export async function forTwins(
   test: (twins: Twins) => void | Promise<void>,
 ): Promise<void> {
   const seeds = fc.noBias(fc.noShrink(fc.nat()));
-  await fc.assert(fc.asyncProperty(seeds, async (seed) => await test(new Twins(seed))), {
+  await fc.assert(fc.property(seeds, async (seed) => await test(new Twins(seed))), {
     numRuns,
   });
 }

@@ -1,6 +1,6 @@
 /** Random messages of every kind, and one fixed example of each. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { utf8 } from "../../src/base/mod.ts";
 import type { PeerMessage } from "../../src/peers/mod.ts";
 import type { Entry, Member, Membership, Message } from "../../src/raft/mod.ts";

@@ -46,9 +46,9 @@ function decodeAll(
   return { messages, error: null };
 }
 
-Deno.test("decodeMessage() gives back any messages, however the stream is cut", () => {
+Deno.test("decodeMessage() gives back any messages, however the stream is cut", async () => {
   const pieces = fc.array(fc.integer({ min: 1, max: 50 }), { minLength: 1, maxLength: 5 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(message, { maxLength: 6 }), pieces, (messages, pieces) => {
       assert.deepEqual(decodeAll(encode(...messages), pieces), { messages, error: null });
     }),
@@ -62,8 +62,10 @@ Deno.test("decodeMessage() gives back an example of every kind", () => {
   assert.equal(new Set(kinds).size, 20);
 });
 
-Deno.test("messageBytes() is not less than the frame, but for large memberships", () => {
-  fc.assert(fc.property(message, (message) => messageBytes(message) >= encode(message).length));
+Deno.test("messageBytes() is not less than the frame, but for large memberships", async () => {
+  await fc.assert(
+    fc.property(message, (message) => messageBytes(message) >= encode(message).length),
+  );
 });
 
 Deno.test("FrameReader waits for the rest at every prefix", () => {
@@ -95,7 +97,7 @@ Deno.test("decodeMessage() knows no other kinds", () => {
   }
 });
 
-Deno.test("decodeMessage() answers any body with a message or an error", () => {
+Deno.test("decodeMessage() answers any body with a message or an error", async () => {
   const frame = fc.oneof(
     fc.record({ kind: fc.nat(40), body: fc.uint8Array({ maxLength: 100 }) }),
     fc.tuple(message, fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 3 })).map(
@@ -106,7 +108,7 @@ Deno.test("decodeMessage() answers any body with a message or an error", () => {
       },
     ),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(frame, (frame) => {
       const decoded = decodeMessage(frame, ENDS);
       if (decoded.ok) assert.deepEqual(frameOf(decoded.value), { ...frame });

@@ -77,13 +77,13 @@ Deno.test("decodeHello() and decodeWelcomeOrRefusal() give back who a node is", 
   assert.deepEqual(refusal, { ok: false, error: "refused: no\\u{a}\\u{1b}[31m" });
 });
 
-Deno.test("decodeHello() and decodeWelcomeOrRefusal() answer any bytes with a value or an error", () => {
+Deno.test("decodeHello() and decodeWelcomeOrRefusal() answer any bytes with a value or an error", async () => {
   const bodies = fc.tuple(
     fc.constantFrom(hello("n1", "n2"), encodeRefusal(hash, "no")),
     fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 4 }),
     fc.nat(100),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(bodies, fc.nat(5), ([bytes, changes, length], kind) => {
       const body = bytes.slice(9, 9 + length);
       for (const [at, byte] of changes) if (body.length > 0) body[at % body.length] = byte;

@@ -1,6 +1,6 @@
 /** Random values of the types of Raft, for property tests. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Entry, Member, Membership, Position } from "../../src/raft/mod.ts";
 
 /** `fc.record` with the prototype of object literals, which deep equality compares too. */

@@ -19,8 +19,8 @@ function written<T>(write: (writer: ByteWriter, value: T) => void, value: T): Ui
   return writer.finish();
 }
 
-Deno.test("positions, entries and snapshot references read as they were written", () => {
-  fc.assert(fc.property(
+Deno.test("positions, entries and snapshot references read as they were written", async () => {
+  await fc.assert(fc.property(
     positionArbitrary,
     entryArbitrary,
     membershipArbitrary,
@@ -43,8 +43,8 @@ Deno.test("positions, entries and snapshot references read as they were written"
   ));
 });
 
-Deno.test("a membership has one spelling: neither a prefix nor an extension of it is one", () => {
-  fc.assert(fc.property(membershipArbitrary, (membership) => {
+Deno.test("a membership has one spelling: neither a prefix nor an extension of it is one", async () => {
+  await fc.assert(fc.property(membershipArbitrary, (membership) => {
     const bytes = encodeMembership(membership);
     for (let length = 0; length < bytes.length; length++) {
       assert.equal(decodeMembership(bytes.subarray(0, length)).ok, false);
@@ -53,8 +53,8 @@ Deno.test("a membership has one spelling: neither a prefix nor an extension of i
   }));
 });
 
-Deno.test("decoders answer to any bytes, and accept only what they would write themselves", () => {
-  fc.assert(
+Deno.test("decoders answer to any bytes, and accept only what they would write themselves", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
       const entry = decode(bytes, readEntry);
       if (entry.ok) assert.deepEqual(written(writeEntry, entry.value), bytes);

@@ -31,8 +31,8 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.record({ forget: fc.nat(20) }) },
 );
 
-Deno.test("Entries holds what an array would, whatever was cut off at either end", () => {
-  fc.assert(fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
+Deno.test("Entries holds what an array would, whatever was cut off at either end", async () => {
+  await fc.assert(fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
     const entries = new Entries(FIRST);
     let model: Entry[] = [];
     let first = FIRST;

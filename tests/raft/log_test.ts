@@ -140,7 +140,7 @@ const stepArbitrary = fc.record({
   tail: fc.nat(3),
 });
 
-Deno.test("R1 R2 R3 Log agrees with an array, and with the disk that replays its writes", () => {
+Deno.test("R1 R2 R3 Log agrees with an array, and with the disk that replays its writes", async () => {
   const property = fc.property(fc.array(stepArbitrary, { maxLength: 60 }), (steps) => {
     const model = new Model();
     for (const { kind, count, tail } of steps) {
@@ -158,7 +158,7 @@ Deno.test("R1 R2 R3 Log agrees with an array, and with the disk that replays its
     model.check();
     assert.equal(model.log.stable, model.log.last.index, "all is stable once all is written");
   });
-  fc.assert(property, { numRuns: 3_000 });
+  await fc.assert(property, { numRuns: 3_000 });
 });
 
 Deno.test("R3 a late completion does not vouch for an entry re-appended at its position", () => {

@@ -14,8 +14,8 @@ function named(index: Index): Membership {
   return { voters: [{ id: `n${index}`, directory: "" }], learners: [] };
 }
 
-Deno.test("Memberships answer like a list of all memberships ever appended", () => {
-  fc.assert(fc.property(fc.array(stepArbitrary, { maxLength: 40 }), (steps) => {
+Deno.test("Memberships answer like a list of all memberships ever appended", async () => {
+  await fc.assert(fc.property(fc.array(stepArbitrary, { maxLength: 40 }), (steps) => {
     let all = [{ index: 0, membership: named(0) }];
     let bottom = 0;
     let last = 0;
@@ -57,7 +57,7 @@ Deno.test("R4 Memberships refuse to go back", () => {
   assert.throws(() => stack.at(2), /R4/);
 });
 
-Deno.test("R5 checkChange() allows what differs by one voter at most", () => {
+Deno.test("R5 checkChange() allows what differs by one voter at most", async () => {
   const property = fc.property(
     crowdedMembershipArbitrary,
     crowdedMembershipArbitrary,
@@ -74,7 +74,7 @@ Deno.test("R5 checkChange() allows what differs by one voter at most", () => {
       assert.equal(checkChange(current, next) === null, isLegal);
     },
   );
-  fc.assert(property, { numRuns: 500 });
+  await fc.assert(property, { numRuns: 500 });
 });
 
 Deno.test("R5 the majorities of memberships that may follow each other intersect", () => {

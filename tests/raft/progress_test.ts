@@ -9,7 +9,7 @@ const stepArbitrary = fc.record({
   bytes: fc.nat(8 * 1024 * 1024),
 });
 
-Deno.test("R6 Progress stays in order and within its bounds whatever the follower answers", () => {
+Deno.test("R6 Progress stays in order and within its bounds whatever the follower answers", async () => {
   const property = fc.property(fc.array(stepArbitrary, { maxLength: 200 }), (steps) => {
     const last = 30;
     const progress = new Progress(last);
@@ -43,7 +43,7 @@ Deno.test("R6 Progress stays in order and within its bounds whatever the followe
       matched = progress.matched;
     }
   });
-  fc.assert(property, { numRuns: 1_000 });
+  await fc.assert(property, { numRuns: 1_000 });
 });
 
 Deno.test("Progress.sent() moves on while replicating, and stays while probing", () => {

@@ -4,8 +4,8 @@ import { fc } from "../support/property.ts";
 
 const values = fc.array(fc.nat(9), { minLength: 1, maxLength: 9 });
 
-Deno.test("highestValueWithQuorum() is the highest value that more than half have reached", () => {
-  fc.assert(fc.property(values, (reached) => {
+Deno.test("highestValueWithQuorum() is the highest value that more than half have reached", async () => {
+  await fc.assert(fc.property(values, (reached) => {
     const isHeld = (value: number): boolean =>
       reached.filter((one) => one >= value).length * 2 > reached.length;
     const naive = Math.max(...reached.filter(isHeld));

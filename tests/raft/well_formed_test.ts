@@ -54,7 +54,7 @@ Deno.test("isWellFormed() refuses numbers that contradict each other", () => {
   for (const message of bad) assert.equal(isWellFormed(message, "n1"), false, message.kind);
 });
 
-Deno.test("isWellFormed() accepts exactly the entries that continue each other", () => {
+Deno.test("isWellFormed() accepts exactly the entries that continue each other", async () => {
   const entryArbitrary = fc.record({ index: fc.nat(4), term: fc.nat(6) });
   const property = fc.property(
     entryArbitrary,
@@ -75,5 +75,5 @@ Deno.test("isWellFormed() accepts exactly the entries that continue each other",
       assert.equal(isWellFormed(message, "n1"), isGood);
     },
   );
-  fc.assert(property, { numRuns: 2_000 });
+  await fc.assert(property, { numRuns: 2_000 });
 });

@@ -24,7 +24,10 @@ export class RawSocket {
     this.tcp = tcp;
     makeSocketSafeToDestroy(tcp);
     tcp.setNoDelay(true);
-    tcp.on("data", (bytes) => this.#encrypted ? this.#encrypted.push(bytes) : this.#keep(bytes));
+    tcp.on(
+      "data",
+      (bytes: Uint8Array) => this.#encrypted ? this.#encrypted.push(bytes) : this.#keep(bytes),
+    );
     tcp.on("connect", () => this.#changed?.());
     for (const event of ["end", "close"]) {
       tcp.on(event, () => {
@@ -62,7 +65,7 @@ export class RawSocket {
         this.#isSecure = true;
         this.#changed?.();
       })
-      .on("data", (bytes) => this.#keep(bytes))
+      .on("data", (bytes: Uint8Array) => this.#keep(bytes))
       .on("error", () => this.tcp.destroy());
     return this.#takeUnsent();
   }

@@ -23,12 +23,10 @@ function at(program: string): Pick<Runtime, "program" | "needs"> {
   return { program, needs: [installed(program)] };
 }
 
-const NODE = { run: [], test: ["--test"] };
 const BUN = { run: [], test: ["test", "--timeout=60000"] };
 
 export const RUNTIMES: readonly Runtime[] = [
-  { name: "Node", program: "node", needs: [], ...NODE },
-  { name: "Node 20.1", ...at(`${CACHE}/oldest-node/bin/node`), ...NODE },
+  { name: "Node", program: "node", needs: [], run: [], test: ["--test"] },
   {
     name: "Deno",
     program: Deno.execPath(),

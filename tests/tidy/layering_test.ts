@@ -49,12 +49,13 @@ Deno.test("there is no import cycle between files of src", () => {
   assert.deepEqual(fileCycles(graph.imports), []);
 });
 
-Deno.test("a part of a node reaches a later one only by an event", () => {
-  assert.deepEqual(wiringFaults(Deno.readTextFileSync(`${ROOT}/${WIRING.file}`), WIRING.name), []);
+Deno.test("a part of a node reaches a later one only by an event", async () => {
+  const source = Deno.readTextFileSync(`${ROOT}/${WIRING.file}`);
+  assert.deepEqual(await wiringFaults(source, WIRING.name), []);
   const faults = (uses: string) =>
     wiringFaults(`function f() { const a = new A({ ${uses} }); const b = new B({ a }); }`, "f");
-  assert.deepEqual(faults("onDone: () => b.go(), b: other.b"), []);
-  assert.deepEqual(faults("isBusy: () => b.isBusy"), ["a uses b, which comes later"]);
+  assert.deepEqual(await faults("onDone: () => b.go(), b: other.b"), []);
+  assert.deepEqual(await faults("isBusy: () => b.isBusy"), ["a uses b, which comes later"]);
 });
 
 Deno.test("every file of src can be reached from an entry point", () => {

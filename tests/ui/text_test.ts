@@ -1,7 +1,7 @@
 /** How the web page turns keys and values into text, and back. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { concat, printedKey, utf8 } from "../../src/base/mod.ts";
 import { keyText, parseKeyInput } from "../../src/ui/common/key_text.ts";
 import {
@@ -44,16 +44,16 @@ Deno.test("a key under deno/ that is not in the encoding of Deno KV is shown as 
   }
 });
 
-Deno.test("no key is shown with an invisible character, and each survives a link", () => {
-  fc.assert(fc.property(fc.uint8Array({ minLength: 1 }), fc.boolean(), (bytes, isDeno) => {
+Deno.test("no key is shown with an invisible character, and each survives a link", async () => {
+  await fc.assert(fc.property(fc.uint8Array({ minLength: 1 }), fc.boolean(), (bytes, isDeno) => {
     const key = isDeno ? concat([DATABASE, bytes]) : bytes;
     assert.doesNotMatch(keyText(key), /\p{C}/u);
     assert.deepEqual(parseKeyInput(printedKey(key)), key);
   }));
 });
 
-Deno.test("JSON is indented without a change of its numbers", () => {
-  fc.assert(fc.property(fc.jsonValue({ maxDepth: 6 }), (value) => {
+Deno.test("JSON is indented without a change of its numbers", async () => {
+  await fc.assert(fc.property(fc.jsonValue({ maxDepth: 6 }), (value) => {
     assert.equal(indentedJson(utf8(JSON.stringify(value))), JSON.stringify(value, null, 2));
   }));
   assert.equal(indentedJson(utf8("[12345678901234567890]")), "[\n  12345678901234567890\n]");

@@ -18,7 +18,7 @@ async function parsed(
 }
 
 Deno.test("jsonBody() gives what JSON.parse does", async () => {
-  await fc.assert(fc.asyncProperty(fc.json({ stringUnit: "binary" }), async (text) => {
+  await fc.assert(fc.property(fc.json({ stringUnit: "binary" }), async (text) => {
     assert.deepEqual(await parsed(text), JSON.parse(text));
   }));
   // Signs inside of texts are no values.

@@ -25,8 +25,8 @@ function expected(name: string, bytes: Uint8Array): Record<string, string> {
   return text.ok ? { [name]: text.value } : { [`${name}Base64`]: bytes.toBase64() };
 }
 
-Deno.test("toAsciiJsonBytes() returns equivalent JSON in ASCII", () => {
-  fc.assert(fc.property(fc.json({ stringUnit: "binary" }), (json) => {
+Deno.test("toAsciiJsonBytes() returns equivalent JSON in ASCII", async () => {
+  await fc.assert(fc.property(fc.json({ stringUnit: "binary" }), (json) => {
     const text = latin1Text(toAsciiJsonBytes(json));
     assert.match(text, /^[\x20-\x7e]*$/);
     assert.deepEqual(JSON.parse(text), JSON.parse(json));
@@ -55,7 +55,7 @@ Deno.test("JsonWriter writes short and long bytes in the same form", async () =>
       );
     });
   await fc.assert(
-    fc.asyncProperty(bytes, fc.constantFrom({}, { a: 1, b: undefined }), async (value, others) => {
+    fc.property(bytes, fc.constantFrom({}, { a: 1, b: undefined }), async (value, others) => {
       const { text } = await written({ ...others, value });
       assert.deepEqual(
         JSON.parse(text),

@@ -50,8 +50,8 @@ Deno.test("ResponseWriter.take() empties the buffer, which also holds large batc
   }
 });
 
-Deno.test("ResponseWriter.write() removes line breaks from header values", () => {
-  fc.assert(
+Deno.test("ResponseWriter.write() removes line breaks from header values", async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: "binary", maxLength: 50 }), (value) => {
       const text = written({ status: 200, headers: { "Content-Type": value }, body: "x" });
       const lines = text.split("\r\n");
@@ -63,8 +63,8 @@ Deno.test("ResponseWriter.write() removes line breaks from header values", () =>
   );
 });
 
-Deno.test("problemResponse() is ASCII JSON whatever the detail", () => {
-  fc.assert(
+Deno.test("problemResponse() is ASCII JSON whatever the detail", async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: "binary", maxLength: 50 }), (detail) => {
       const { body } = problemResponse({ code: "noLeader", effect: "none", detail });
       assert.match(body as string, /^[\x20-\x7e]*\n$/);

@@ -98,9 +98,9 @@ Deno.test("parseKeyRouteTarget() copies the key", () => {
 
 const bytes = fc.uint8Array({ minLength: 1, maxLength: 200 });
 
-Deno.test("parseKeyRouteTarget() decodes every encoding of a key", () => {
-  fc.assert(
-    fc.property(bytes, fc.infiniteStream(fc.boolean()), (key, choices) => {
+Deno.test("parseKeyRouteTarget() decodes every encoding of a key", async () => {
+  await fc.assert(
+    fc.property(bytes, fc.iterator(fc.boolean()), (key, choices) => {
       let rest = "";
       for (const byte of key) {
         const raw = byte > 0x20 && byte < 0x7f && !"%?#".includes(String.fromCharCode(byte));
@@ -116,10 +116,10 @@ Deno.test("parseKeyRouteTarget() decodes every encoding of a key", () => {
   );
 });
 
-Deno.test("parseKeyRouteTarget() decodes the targets of KevaClient", () => {
+Deno.test("parseKeyRouteTarget() decodes the targets of KevaClient", async () => {
   const dots = fc.array(fc.constantFrom(0x2e, 0x2f), { minLength: 1, maxLength: 4 })
     .map((parts) => Uint8Array.from(parts));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(bytes, dots), (key) => {
       const parsed = parseKeyRouteTarget(latin1Bytes(keyTarget(key)), ["key64"]);
       assert.equal(show(parsed, (ok) => hex(ok.key)), hex(key));
@@ -128,10 +128,10 @@ Deno.test("parseKeyRouteTarget() decodes the targets of KevaClient", () => {
   );
 });
 
-Deno.test("parseKeyRouteTarget() never throws", () => {
+Deno.test("parseKeyRouteTarget() never throws", async () => {
   const visible = fc.uint8Array({ maxLength: 60, min: 0x21, max: 0x7e })
     .map((rest) => Uint8Array.of(...latin1Bytes(KEY_ROUTE_PREFIX), ...rest));
-  fc.assert(fc.property(visible, (target) => void parseKeyRouteTarget(target, ["a"])), {
+  await fc.assert(fc.property(visible, (target) => void parseKeyRouteTarget(target, ["a"])), {
     numRuns: 3000,
   });
 });

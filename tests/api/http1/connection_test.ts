@@ -54,9 +54,9 @@ Deno.test("ServerConnection gives a length to a refused call of gRPC", async () 
   await harness.stop();
 });
 
-Deno.test("httpDate() formats times like Date.toUTCString()", () => {
+Deno.test("httpDate() formats times like Date.toUTCString()", async () => {
   const times = fc.integer({ min: 0, max: Date.UTC(9999, 11, 31) / 1000 });
-  fc.assert(
+  await fc.assert(
     fc.property(times, (second) => {
       assert.equal(httpDate(second), new Date(second * 1000).toUTCString());
     }),

@@ -390,9 +390,9 @@ const mutated = fc.tuple(
 });
 const input = fc.oneof(requests, garbage, mutated);
 
-Deno.test("RequestReader gives the same for any cut of the input", () => {
+Deno.test("RequestReader gives the same for any cut of the input", async () => {
   const cuts = fc.array(fc.nat(600), { maxLength: 12 });
-  fc.assert(
+  await fc.assert(
     fc.property(input, cuts, (bytes, cut) => {
       assert.deepEqual(parse(bytes, cut), parse(bytes));
     }),
@@ -400,8 +400,8 @@ Deno.test("RequestReader gives the same for any cut of the input", () => {
   );
 });
 
-Deno.test("RequestReader gives the same for one byte at a time", () => {
-  fc.assert(
+Deno.test("RequestReader gives the same for one byte at a time", async () => {
+  await fc.assert(
     fc.property(input, (bytes) => {
       assert.deepEqual(parse(bytes, Array.from(bytes, (_, at) => at)), parse(bytes));
     }),
@@ -409,9 +409,9 @@ Deno.test("RequestReader gives the same for one byte at a time", () => {
   );
 });
 
-Deno.test("RequestReader never throws, whatever the bytes", () => {
+Deno.test("RequestReader never throws, whatever the bytes", async () => {
   const tight = { targetBytesMax: 8, headerBytesMax: 16, headerFieldsMax: 1, bodyBytesMax: 4 };
-  fc.assert(
+  await fc.assert(
     fc.property(input, fc.boolean(), (bytes, narrow) => {
       const limits = narrow ? tight : LIMITS;
       assert.deepEqual(parse(bytes, [7, 50, 51], limits), parse(bytes, [], limits));

@@ -5,7 +5,7 @@ import { backupName, parseBackupName } from "../../../src/backup/format/name.ts"
 import { parseBackupLocation } from "../../../src/base/mod.ts";
 import { fc } from "../../support/property.ts";
 
-Deno.test("backupName() has cluster, id, revision and time, and can be read again", () => {
+Deno.test("backupName() has cluster, id, revision and time, and can be read again", async () => {
   const of = {
     cluster: "my shop/1",
     id: "7f3a9c21aa",
@@ -16,7 +16,7 @@ Deno.test("backupName() has cluster, id, revision and time, and can be read agai
   assert.equal(name, "my_shop_1-7f3a9c21-0000000000004711-20260131T000000Z.snap");
   assert.deepEqual(parseBackupName(name), { ...of, cluster: "my_shop_1", id: "7f3a9c21" });
   const seconds = fc.integer({ min: 0, max: 2 ** 32 });
-  fc.assert(fc.property(seconds, fc.nat(), (second, revision) => {
+  await fc.assert(fc.property(seconds, fc.nat(), (second, revision) => {
     const parsed = parseBackupName(backupName({ ...of, revision, atMs: second * 1000 + 999 }));
     assert.deepEqual([parsed?.atMs, parsed?.revision], [second * 1000, revision]);
   }));

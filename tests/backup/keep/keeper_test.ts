@@ -131,7 +131,7 @@ Deno.test("files of others are never deleted, whatever their names are", async (
   );
   const names = fc.uniqueArray(fc.stringMatching(/^[-\w][-\w. ]*$/));
   await fc.assert(
-    fc.asyncProperty(names, async (random) => {
+    fc.property(names, async (random) => {
       const { disk, add, prune } = place();
       const foreign = [...similar, ...random];
       for (const name of foreign) disk.open(`b/${name}`, "create").writeAt(0, own.bytes);

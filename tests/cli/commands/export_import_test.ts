@@ -15,10 +15,10 @@ import { eventStream, mark, put } from "../../client/fake_events.ts";
 
 const BINARY = Uint8Array.from({ length: 256 }, (_, i) => i);
 
-Deno.test("formatItem() and parseItem() preserve all bytes", () => {
+Deno.test("formatItem() and parseItem() preserve all bytes", async () => {
   const bytes = fc.oneof(fc.uint8Array(), fc.string({ unit: "binary" }).map(utf8));
   const expires = fc.oneof(fc.constant({}), fc.nat().map((ms) => ({ expiresMs: ms + 1 })));
-  fc.assert(
+  await fc.assert(
     fc.property(bytes.filter(({ length }) => length > 0), bytes, expires, (key, value, expires) => {
       const line = formatItem({ key, value, contentType: "a/b", ...expires }, false);
       assert.match(line, /^[^\n]*\n$/);

@@ -247,7 +247,7 @@ test("a document arrives whole through an import, writes, exports and a live obj
     ),
   });
   const outcomes = new Set<string>();
-  const property = fc.asyncProperty(
+  const property = fc.property(
     format,
     mapping,
     fc.array(change, { maxLength: 4 }),

@@ -54,7 +54,7 @@ Deno.test("any keys and text values survive an export and an import as JSON, YAM
   const segment = fc.oneof(fc.constantFrom("a", "b", "", "__proto__", "x".repeat(1_100)), text);
   const name = fc.array(segment, { maxLength: 3 }).map((parts) => parts.join("/"));
   const values = fc.array(fc.tuple(name, text)).map((pairs) => new Map(pairs));
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.constantFrom(...TREE_FORMATS),
     values,
     async (format, map) => {
@@ -89,7 +89,7 @@ Deno.test("a document means the same to another parser after an import and an ex
   }));
   const format = fc.constantFrom(...TREE_FORMATS);
   const plain = (value: unknown) => JSON.parse(JSON.stringify(value));
-  const property = fc.asyncProperty(format, format, mapping, async (from, to, document) => {
+  const property = fc.property(format, format, mapping, async (from, to, document) => {
     const { entries, warnings } = await read(from, OTHER_PARSERS[from].write({ a: document }));
     const exported = written(to, entries, () => assert.fail("a loss"));
     assert.deepEqual([plain(OTHER_PARSERS[to].read(exported)).a, warnings], [plain(document), ""]);
@@ -101,7 +101,7 @@ const variables = fc.array(fc.tuple(fc.stringMatching(/^v_\w{0,4}$/), text))
   .map((pairs) => new Map(pairs));
 
 Deno.test("any variables survive an export and an import as .env", async () => {
-  const property = fc.asyncProperty(variables, async (map) => {
+  const property = fc.property(variables, async (map) => {
     const entries = textEntries(map);
     assert.deepEqual((await read("env", written("env", entries))).entries, entries);
   });
@@ -110,7 +110,7 @@ Deno.test("any variables survive an export and an import as .env", async () => {
 
 const shell = need("/bin/sh", () => Deno.build.os !== "windows");
 testWith("a shell reads the same values from an exported .env", [shell], async () => {
-  const values = fc.sample(text, 300).filter((one) => !/[\0\r]/.test(one));
+  const values = (await fc.sample(text, { numRuns: 300 })).filter((one) => !/[\0\r]/.test(one));
   const entries = textEntries(new Map(values.map((value, at) => [`V${at}`, value])));
   const script = written("env", entries) +
     `printf '%s\\0' ${values.map((_, at) => `"$V${at}"`).join(" ")}`;

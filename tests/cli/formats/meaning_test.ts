@@ -19,7 +19,7 @@ const PYTHON = program(
   "-c",
   "import tomllib, yaml",
 );
-const NODE = program("Node 20.12", "node", "-e", "util.parseEnv('')");
+const NODE = program("Node", "node", "-e", "util.parseEnv('')");
 const SHELL = program("sh", "sh", "-c", ":");
 
 /** Its JSON tells 1 from 1.0 and from true, and has all digits. */
@@ -60,9 +60,9 @@ const SPELLINGS = {
 const ONLY_YAML_1_2 = /[ [](12:30|0o17|-\.5)([\]},]|$)/;
 
 /** A file with random values under the names V0, V1 and so on. */
-function randomFile(format: Format): string {
+async function randomFile(format: Format): Promise<string> {
   if (format === "env") {
-    const values = fc.sample(text.filter((one) => !/['\r]/.test(one)), 300);
+    const values = await fc.sample(text.filter((one) => !/['\r]/.test(one)), { numRuns: 300 });
     return values.map((value, at) => `V${at}='${value}'\n`).join("");
   }
   const [sign, spellings] = [format === "toml" ? " = " : ": ", SPELLINGS[format].split(" ")];
@@ -80,7 +80,9 @@ function randomFile(format: Format): string {
         .map((pairs) => `{${pairs.map((pair) => pair.join(sign)).join(", ")}}`),
     ),
   }));
-  const lines = [...spellings, ...fc.sample(value, 300)].map((one, at) => `"V${at}"${sign}${one}`);
+  const lines = [...spellings, ...await fc.sample(value, { numRuns: 300 })].map((one, at) =>
+    `"V${at}"${sign}${one}`
+  );
   return format === "json" ? `{${lines.join(",\n")}}` : lines.join("\n");
 }
 
@@ -119,7 +121,7 @@ for (const from of FORMATS) {
     NODE,
     SHELL,
   ], async () => {
-    const file = randomFile(from);
+    const file = await randomFile(from);
     const [expected, { entries, doubted }] = [judged(from, file), await imported(from, file)];
     for (const to of ["json", "yaml", "toml"] as const) {
       const warned = new Set<string | undefined>(doubted);
@@ -146,7 +148,7 @@ for (const from of FORMATS) {
   });
 
   Deno.test(`a program gets from values of ${from} what their export as JSON has`, async () => {
-    for (const entry of (await imported(from, randomFile(from))).entries) {
+    for (const entry of (await imported(from, await randomFile(from))).entries) {
       const json = configurationText("json", [{ ...entry, name: "a" }], { lose() {} });
       assert.deepEqual(
         { a: parseTypedValue(entry.text, entry.contentType) },

@@ -161,7 +161,7 @@ async function receive(socket: RawSocket, listener: Address): Promise<void> {
     allowed = Math.max(0, allowed - bytes.length);
     if (allowed === 0) resolve();
   });
-  socket.tcp.on("data", (bytes) => void behind.send(bytes)).resume();
+  socket.tcp.on("data", (bytes: Uint8Array) => void behind.send(bytes)).resume();
   try {
     await orTimeout(cut, 500);
     reached.add(OUTGOING);

@@ -56,7 +56,7 @@ async function watch(): Promise<void> {
   }
 }
 
-/** Node 20 refuses version 16 of V8's format, which Deno writes. Numbers are the same in version 15. */
+/** Node 26 refuses version 16 of V8's format, which Deno writes. Numbers are the same in version 15. */
 function decodeV8(bytes: Uint8Array): unknown {
   return deserialize(bytes.with(1, 15));
 }

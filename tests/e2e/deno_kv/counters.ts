@@ -5,7 +5,6 @@ import { type AddressInfo, connect, createServer } from "node:net";
 import { ROOT } from "../../../tools/paths.ts";
 import { until } from "../../support/wait.ts";
 import type { Cluster, Node } from "../support/cluster.ts";
-import { forNode } from "../support/node_program.ts";
 import { printed, RunningProcess } from "../support/process.ts";
 
 export const DENO = Deno.execPath();
@@ -25,12 +24,11 @@ export type Counters = AsyncDisposable & {
 };
 
 export async function startCounters(cluster: Cluster): Promise<Counters> {
-  const program = await forNode(CLIENT, cluster.directory);
   const balancer = await loadBalancer(cluster);
   const url = `http://127.0.0.1:${balancer.port}/deno/counts`;
   const clients = [
     new RunningProcess(DENO, { args: [...RUN, CLIENT, "count", url], env }),
-    new RunningProcess("node", { args: [program, "count", url], env }),
+    new RunningProcess("node", { args: [CLIENT, "count", url], env }),
   ];
   return {
     async untilProgress() {

@@ -34,7 +34,7 @@ const endings = await Promise.allSettled(Array.from({ length: jobs }, (_, job) =
   return withCluster({ ...PATIENT, nodes, seed }, async ({ cluster }) => {
     await using etcd = await Etcd.start();
     await cluster.start();
-    const compare = await comparer(cluster, etcd);
+    const compare = comparer(cluster, etcd);
     reports.push({ ...await compare({ seed, calls: calls / jobs }), seed });
   });
 }));

@@ -3,18 +3,17 @@
 import { ROOT } from "../../../tools/paths.ts";
 import type { Cluster } from "../support/cluster.ts";
 import type { Etcd } from "../support/etcd.ts";
-import { forNode } from "../support/node_program.ts";
 import { output } from "../support/process.ts";
 import type { Job, Report } from "./program.ts";
 
 /** The program ends by itself when a store does not answer. */
 const RUN_MS_MAX = 7 * 86_400_000;
 
-export async function comparer(
+export function comparer(
   cluster: Cluster,
   etcd: Etcd,
-): Promise<(job: Omit<Job, "etcd" | "keva">) => Promise<Report>> {
-  const program = await forNode(`${ROOT}/tests/e2e/differential/program.ts`, cluster.directory);
+): (job: Omit<Job, "etcd" | "keva">) => Promise<Report> {
+  const program = `${ROOT}/tests/e2e/differential/program.ts`;
   const stores = { etcd: etcd.endpoint, keva: cluster.nodes.map(({ endpoint }) => endpoint) };
   return async (job) => {
     const args = [program, JSON.stringify({ ...stores, ...job })];

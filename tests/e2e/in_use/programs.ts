@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { ROOT } from "../../../tools/paths.ts";
 import { KUBE_APISERVER, program } from "../../support/needs.ts";
 import { GO, GO_ENV } from "../support/go.ts";
-import { forNode } from "../support/node_program.ts";
 import { printed } from "../support/process.ts";
 import { blocksOf } from "../support/steps.ts";
 import type { Program } from "./application.ts";
@@ -201,8 +200,12 @@ function tokenFor(folder: string) {
   return { folder, prefixes: [`${folder}/`], credential: "token" } as const;
 }
 
+/** Gives the application's folder a `program.mjs` that needs no other source. */
 async function bundle(site: Site, source: string, folder: string): Promise<void> {
-  await forNode(`${SOURCES}/${source}`, site.path(folder));
+  const outfile = `--outfile=${site.path(folder)}/program.mjs`;
+  const args = [`${SOURCES}/${source}`, "--bundle", "--format=esm", "--packages=external", outfile];
+  await printed(`${ROOT}/node_modules/.bin/esbuild`, { args });
+  await Deno.symlink(`${ROOT}/node_modules`, `${site.path(folder)}/node_modules`);
 }
 
 /** The configuration that the manual shows, with its files in the application's folder. */

@@ -24,10 +24,10 @@ function result(stored: Typed, operand: Typed, how: "sum" | "min" | "max" = "sum
   return combined.ok ? combined.value.value.toHex() : combined.error;
 }
 
-Deno.test("combine() adds numbers and bigints as JavaScript does", () => {
+Deno.test("combine() adds numbers and bigints as JavaScript does", async () => {
   const number = fc.oneof(fc.integer(), fc.double());
   const bigint = fc.bigInt(-(2n ** 600n), 2n ** 600n);
-  fc.assert(
+  await fc.assert(
     fc.property(number, number, bigint, bigint, (a, b, c, d) => {
       assert.equal(deserialize(Uint8Array.fromHex(result(v8(a), v8(b)))), a + b);
       assert.equal(result(v8(c), v8(d)), v8(c + d).value.toHex());

@@ -37,7 +37,7 @@ const small = fc.oneof(
 );
 
 Deno.test("a range above the limit on items is deleted with the same results as below it", async () => {
-  const cases = fc.sample(fc.tuple(keys, rangeOf(40), fc.array(small, { maxLength: 6 })), {
+  const cases = await fc.sample(fc.tuple(keys, rangeOf(40), fc.array(small, { maxLength: 6 })), {
     numRuns: 200,
     seed: 1,
   });

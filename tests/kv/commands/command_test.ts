@@ -80,8 +80,8 @@ function encodePut(
   return encodeCommand({ checks: [], mutations: [{ kind: "put", ...whole }] });
 }
 
-Deno.test("decodeCommand() gives back what encodeCommand() was given", () => {
-  fc.assert(fc.property(command, fc.maxSafeNat(), (command, timeMs) => {
+Deno.test("decodeCommand() gives back what encodeCommand() was given", async () => {
+  await fc.assert(fc.property(command, fc.maxSafeNat(), (command, timeMs) => {
     const bytes = encodeCommand(command);
     assert.equal(valueOf(decodeCommand(bytes)).timeMs, 0);
     setCommandTimestamp(bytes, timeMs);
@@ -93,9 +93,9 @@ Deno.test("decodeCommand() gives back what encodeCommand() was given", () => {
   }));
 });
 
-Deno.test("isEncodedTransaction() looks past the sender and the name of a request", () => {
+Deno.test("isEncodedTransaction() looks past the sender and the name of a request", async () => {
   const sender = { account: "é".repeat(130), isAdmin: false, asOf: 3 };
-  fc.assert(fc.property(command, fc.boolean(), (command, hasSender) => {
+  await fc.assert(fc.property(command, fc.boolean(), (command, hasSender) => {
     const bytes = encodeCommand({ ...command, ...hasSender && { sender } });
     assert.equal(isEncodedTransaction(bytes), "steps" in command);
   }));
@@ -164,7 +164,7 @@ Deno.test("decodeCommand() refuses every prefix and every extension", () => {
   }
 });
 
-Deno.test("decodeCommand() and decodeOutcome() answer any bytes with a value or an error", () => {
+Deno.test("decodeCommand() and decodeOutcome() answer any bytes with a value or an error", async () => {
   const mutated = fc.tuple(
     fc.oneof(command.map(encodeCommand), outcome.map(encodeOutcome), fc.uint8Array()),
     fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 4 }),
@@ -172,7 +172,7 @@ Deno.test("decodeCommand() and decodeOutcome() answer any bytes with a value or 
     for (const [at, byte] of changes) if (bytes.length > 0) bytes[at % bytes.length] = byte;
     return bytes;
   });
-  fc.assert(
+  await fc.assert(
     fc.property(mutated, (bytes) => {
       const command = decodeCommand(bytes);
       if (command.ok) assert.deepEqual(encodeStamped(command.value), bytes);
@@ -277,8 +277,8 @@ Deno.test("decodeCommand() holds the bound of the whole command", () => {
   assert.equal(decodeCommand(new Uint8Array(limits.commandBytesMax + 1)).ok, false);
 });
 
-Deno.test("decodeOutcome() gives back what encodeOutcome() was given", () => {
-  fc.assert(fc.property(outcome, (outcome) => {
+Deno.test("decodeOutcome() gives back what encodeOutcome() was given", async () => {
+  await fc.assert(fc.property(outcome, (outcome) => {
     assert.deepEqual(valueOf(decodeOutcome(encodeOutcome(outcome))), outcome);
   }));
 });

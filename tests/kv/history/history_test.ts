@@ -51,7 +51,7 @@ async function all(state: KvState, cursor: Cursor): Promise<Change[] | null> {
 Deno.test("History replayed on the items of any moment gives the state (S9)", () =>
   withLimits({ historyBlockBytes: 100 }, () =>
     fc.assert(
-      fc.asyncProperty(fc.array(command, { maxLength: 30 }), fc.nat(), async (commands, at) => {
+      fc.property(fc.array(command, { maxLength: 30 }), fc.nat(), async (commands, at) => {
         const model = new EveryRevision();
         for (const one of commands) model.apply(one, model.applied);
         model.state.history.dropUntil(at % (commands.length + 1));

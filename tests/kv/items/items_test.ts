@@ -97,8 +97,8 @@ for (
     colliding,
   ]] as const
 ) {
-  Deno.test(`Items are found, and in order, whatever became of others: ${name}`, () => {
-    fc.assert(fc.property(steps(keys, 300), (all) => {
+  Deno.test(`Items are found, and in order, whatever became of others: ${name}`, async () => {
+    await fc.assert(fc.property(steps(keys, 300), (all) => {
       const world = new World(one);
       const views: { readonly view: Uint8Array; readonly expected: Uint8Array }[] = [];
       all.forEach((step, number) => {
@@ -114,11 +114,11 @@ for (
   });
 }
 
-Deno.test("Items are in order if that was deferred, also with long common parts of keys", () => {
+Deno.test("Items are in order if that was deferred, also with long common parts of keys", async () => {
   const keys = fc.array(fc.constantFrom(0, 0, 0, 1, 255), { maxLength: 14 }).map((all) =>
     Uint8Array.from(all)
   );
-  fc.assert(fc.property(steps(keys, 300), fc.nat(300), (all, checkedAt) => {
+  await fc.assert(fc.property(steps(keys, 300), fc.nat(300), (all, checkedAt) => {
     const world = new World(hash);
     world.items.deferOrder(true);
     all.forEach((step, number) => {
@@ -178,9 +178,9 @@ Deno.test("Items in a range, from either end", () => {
   assert.deepEqual(keys("1301", "1300", true), []);
 });
 
-Deno.test("KeyOrder that is frozen stays as it was, and its runs stay long enough (S14, S15)", () => {
+Deno.test("KeyOrder that is frozen stays as it was, and its runs stay long enough (S14, S15)", async () => {
   const bit = fc.record({ value: fc.nat(999), freeze: fc.nat(40) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(bit, { minLength: 200, maxLength: 2_000 }), (steps) => {
       const order = new KeyOrder();
       const there = new Set<number>();
@@ -206,10 +206,10 @@ Deno.test("KeyOrder that is frozen stays as it was, and its runs stay long enoug
   );
 });
 
-Deno.test("KeyIndex finds what was added, and nothing else, however hashes fall together", () => {
+Deno.test("KeyIndex finds what was added, and nothing else, however hashes fall together", async () => {
   const HASHES = [0, 1, 2, 3, 14, 15, 2 ** 31, 2 ** 32 - 1];
   const bit = fc.record({ hash: fc.constantFrom(...HASHES), slot: fc.nat(200) });
-  fc.assert(fc.property(fc.array(bit, { maxLength: 500 }), (bits) => {
+  await fc.assert(fc.property(fc.array(bit, { maxLength: 500 }), (bits) => {
     const index = new KeyIndex();
     const hashes = new Map<Slot, number>();
     for (const { hash, slot } of bits) {
@@ -232,10 +232,10 @@ Deno.test("KeyIndex finds what was added, and nothing else, however hashes fall 
   }));
 });
 
-Deno.test("At most a fifth of the full slabs is unused (S7)", () => {
+Deno.test("At most a fifth of the full slabs is unused (S7)", async () => {
   type Bit = { readonly at: number; readonly length: number; readonly keep: boolean };
   const bit: fc.Arbitrary<Bit> = fc.record({ at: fc.nat(39), length: lengths, keep: fc.boolean() });
-  fc.assert(fc.property(fc.array(bit, { minLength: 100, maxLength: 2_000 }), (bits) => {
+  await fc.assert(fc.property(fc.array(bit, { minLength: 100, maxLength: 2_000 }), (bits) => {
     const slots = new ItemSlotTable();
     const slabs = new SlabAllocator(slots);
     const stored: (Slot | undefined)[] = [];

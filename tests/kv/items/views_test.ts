@@ -25,8 +25,8 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.record({ act: fc.constant("close" as const), which: fc.nat(9) }) },
 );
 
-Deno.test("Views show what there was when they were opened, until they are closed (S13)", () => {
-  fc.assert(
+Deno.test("Views show what there was when they were opened, until they are closed (S13)", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const state = new ReplicatedData(hash);
       const open: { readonly view: PointInTimeView; readonly expected: string[] }[] = [];

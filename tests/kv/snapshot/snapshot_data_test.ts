@@ -61,9 +61,9 @@ function loaded(state: KvState, snapshotData: SnapshotData = state.freeze()): Kv
   return result.value;
 }
 
-Deno.test("ImageLoader gives back the frozen state, and it goes on like the original (S5)", () => {
+Deno.test("ImageLoader gives back the frozen state, and it goes on like the original (S5)", async () => {
   const commands = fc.array(command, { maxLength: 20 });
-  fc.assert(fc.property(commands, commands, (before, after) => {
+  await fc.assert(fc.property(commands, commands, (before, after) => {
     const state = new KvState(hash);
     applyAll(state, before);
     const copy = loaded(state);
@@ -85,9 +85,9 @@ Deno.test("ImageLoader gives back the frozen state, and it goes on like the orig
   }));
 });
 
-Deno.test("ImageCopy gives the same state at another revision, without loading it", () => {
+Deno.test("ImageCopy gives the same state at another revision, without loading it", async () => {
   const revision = 1e12;
-  fc.assert(fc.property(fc.array(command, { maxLength: 20 }), (commands) => {
+  await fc.assert(fc.property(fc.array(command, { maxLength: 20 }), (commands) => {
     const state = new KvState(hash);
     applyAll(state, commands);
     const snapshotData = state.freeze();
@@ -112,7 +112,7 @@ Deno.test("ImageCopy gives the same state at another revision, without loading i
 
 Deno.test("checkImage() finds the digest without loading the items, and a digest that is wrong", async () => {
   const commands = fc.array(command, { maxLength: 30 });
-  await fc.assert(fc.asyncProperty(commands, async (before) => {
+  await fc.assert(fc.property(commands, async (before) => {
     const state = new KvState(hash);
     applyAll(state, before);
     const check = (digest: string) => {

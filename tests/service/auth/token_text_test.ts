@@ -29,8 +29,8 @@ const check: fc.Arbitrary<TokenVerifier> = fc.record({
   hash: fc.uint8Array({ minLength: 32, maxLength: 32 }),
 }, { noNullPrototype: true });
 
-Deno.test("decodeTokenVerifier() reverses encodeTokenVerifier(), whose result fits into a record", () => {
-  fc.assert(fc.property(check, (check) => {
+Deno.test("decodeTokenVerifier() reverses encodeTokenVerifier(), whose result fits into a record", async () => {
+  await fc.assert(fc.property(check, (check) => {
     const bytes = encodeTokenVerifier(check);
     assert.ok(bytes.length <= limits.recordBodyBytesMax);
     assert.deepEqual(decodeTokenVerifier(bytes), { ok: true, value: check });

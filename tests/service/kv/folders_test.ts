@@ -51,7 +51,7 @@ Deno.test("Service.list() returns each readable item and folder once, at any rev
     query: folderQueries,
     limit: fc.integer({ min: 1, max: 5 }),
   });
-  const property = fc.asyncProperty(cases, async ({ keys, later, visible, query, limit }) => {
+  const property = fc.property(cases, async ({ keys, later, visible, query, limit }) => {
     const { replica, service, put } = setUp(visible);
     put(keys);
     const options = { ...STALE, ...later && { revision: replica.state.applied } };

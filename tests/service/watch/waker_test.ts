@@ -68,10 +68,10 @@ const key = fc.string({ unit: fc.constantFrom("a", "b", "ü", long), minLength: 
 
 Deno.test("Waker wakes every watch for the changes under its prefix, once and in order", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(fc.oneof(key, fc.constant("")), { minLength: 1, maxLength: 8 }),
       fc.array(fc.array(key, { minLength: 1, maxLength: 5 }), { maxLength: 12 }),
-      fc.infiniteStream(fc.boolean()),
+      fc.iterator(fc.boolean()),
       async (prefixes, entries, settles) => {
         const world = new World();
         const watches = [];

@@ -51,7 +51,7 @@ export class QuotaLoad {
       this.#digests.set(node.applied, digest);
       assert.ok(digest === node.digest, `${name} disagrees about entry ${node.applied}`);
       for (let at = 0; at < KEYS; at++) {
-        const contentType = node.state.find(utf8(`long ${at}`))?.contentType ?? "";
+        const contentType: string = node.state.find(utf8(`long ${at}`))?.contentType ?? "";
         assert.ok(!this.#refused.has(contentType), `${name} has a put that was refused`);
       }
     }

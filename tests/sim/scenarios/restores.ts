@@ -151,7 +151,7 @@ class Restores {
     }
     for (const [id, keys] of ready) {
       for (const [other, theirs] of ready) {
-        const lacking = [...written.filter((key) => key !== null), ...theirs]
+        const lacking: string | undefined = [...written.filter((key) => key !== null), ...theirs]
           .find((key) => !keys.includes(key));
         assert.ok(
           lacking === undefined,

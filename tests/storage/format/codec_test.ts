@@ -54,9 +54,9 @@ function plain<T>(value: T): T {
   return structuredClone(value); // generated records have no prototype
 }
 
-Deno.test("parseFrame() reads only what FrameWriter has written, at any offset", () => {
+Deno.test("parseFrame() reads only what FrameWriter has written, at any offset", async () => {
   const writer = new FrameWriter(hash);
-  fc.assert(fc.property(
+  await fc.assert(fc.property(
     fc.uint8Array({ maxLength: 3000 }),
     fc.record({
       kind: fc.constantFrom("segment", "records", "snapshot", "block", "trailer", "identity"),
@@ -89,14 +89,14 @@ Deno.test("parseFrame() reads only what FrameWriter has written, at any offset",
   ));
 });
 
-Deno.test("parseFrame() never throws, whatever the bytes", () => {
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(250), (bytes, offset) => {
+Deno.test("parseFrame() never throws, whatever the bytes", async () => {
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(250), (bytes, offset) => {
     assert.notEqual(parseFrame(bytes, offset, { hash, seed: 0 }).state, "valid");
   }));
 });
 
-Deno.test("readRecords() reads what writeRecord() writes, in order", () => {
-  fc.assert(fc.property(fc.array(record, { maxLength: 8 }), (records) => {
+Deno.test("readRecords() reads what writeRecord() writes, in order", async () => {
+  await fc.assert(fc.property(fc.array(record, { maxLength: 8 }), (records) => {
     const writer = new ByteWriter();
     for (const one of records) {
       const before = writer.length;
@@ -114,8 +114,8 @@ Deno.test("readRecords() reads what writeRecord() writes, in order", () => {
   }));
 });
 
-Deno.test("readRecords() refuses every proper prefix and every unknown kind, without throwing", () => {
-  fc.assert(fc.property(record, (one) => {
+Deno.test("readRecords() refuses every proper prefix and every unknown kind, without throwing", async () => {
+  await fc.assert(fc.property(record, (one) => {
     const writer = new ByteWriter();
     writeRecord(writer, one);
     const bytes = writer.finish();
@@ -125,7 +125,7 @@ Deno.test("readRecords() refuses every proper prefix and every unknown kind, wit
     bytes[0] = 9;
     assert.equal(readRecords(bytes, () => ok()).ok, false);
   }));
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
     readRecords(bytes, () => ok());
   }));
 });
@@ -153,7 +153,7 @@ Deno.test("logWriteToRecords() returns the parts of a write in the order in whic
   assert.deepEqual(logWriteToRecords(write(1, {})), []);
 });
 
-Deno.test("readSegmentHead() reads what writeSegmentHead() writes", () => {
+Deno.test("readSegmentHead() reads what writeSegmentHead() writes", async () => {
   const head: fc.Arbitrary<SegmentHead> = fc.record({
     cluster: sixteen,
     directory: sixteen,
@@ -162,7 +162,7 @@ Deno.test("readSegmentHead() reads what writeSegmentHead() writes", () => {
     snapshotRef,
     last: position,
   }).filter(({ snapshotRef, last }) => last.index >= snapshotRef.position.index); // the log includes its snapshot reference
-  fc.assert(fc.property(head, (one) => {
+  await fc.assert(fc.property(head, (one) => {
     const writer = new ByteWriter();
     writeSegmentHead(writer, one);
     const read = readSegmentHead(writer.view());
@@ -172,9 +172,9 @@ Deno.test("readSegmentHead() reads what writeSegmentHead() writes", () => {
   }));
 });
 
-Deno.test("segmentName() and snapshotName() sort by position, and other names are not read", () => {
+Deno.test("segmentName() and snapshotName() sort by position, and other names are not read", async () => {
   assert.equal(segmentName(12), "0000000000000012.wal");
-  fc.assert(fc.property(number, number, (a, b) => {
+  await fc.assert(fc.property(number, number, (a, b) => {
     assert.equal(segmentSequence(segmentName(a)), a);
     assert.equal(segmentName(a) < segmentName(b), a < b);
     const at = { index: a, term: b };
