@@ -34,23 +34,33 @@ const requiredNodeModules: Plugin = {
   setup: ({ onResolve, onLoad }) => {
     onResolve(
       { filter: /^/ },
-      ({ path, kind, importer }) => {
-        if (kind !== "require-call" || !isBuiltin(path)) return undefined;
-        if (!/[\\/]commander[\\/]lib[\\/]/.test(importer)) return { path, namespace: "required" };
-        // Every command loads Commander, which needs only events to parse arguments. They are imported,
-        // because the first use of `process` loads a large part of Deno's support for Node.
-        return { path, namespace: path === "node:events" ? "events" : "lazy" };
-      },
+      ({ path, kind }) =>
+        kind === "require-call" && isBuiltin(path) ? { path, namespace: "required" } : undefined,
     );
-    onLoad({ filter: /^/, namespace: "events" }, () => ({
-      contents: `export { EventEmitter } from "node:events";`,
-    }));
-    onLoad({ filter: /^/, namespace: "lazy" }, ({ path }) => ({
-      contents:
-        `module.exports = new Proxy({}, { get: (_, name) => process.getBuiltinModule("${path}")[name] });`,
-    }));
     onLoad({ filter: /^/, namespace: "required" }, ({ path }) => ({
       contents: `module.exports = process.getBuiltinModule("${path}");`,
+    }));
+  },
+};
+
+/**
+ * Every command loads Commander, which needs only `node:events` to parse arguments. Its other modules
+ * are loaded at their first use, because they bring a large part of Deno's support for Node.
+ */
+const lazyCommander: Plugin = {
+  name: "lazy commander",
+  setup: ({ onResolve, onLoad }) => {
+    onResolve(
+      { filter: /^node:/ },
+      ({ path, importer }) =>
+        path !== "node:events" && /[\\/]commander[\\/]lib[\\/]/.test(importer)
+          ? { path, namespace: "lazy" }
+          : undefined,
+    );
+    onLoad({ filter: /^/, namespace: "lazy" }, ({ path }) => ({
+      contents: `const get = (_, name) => process.getBuiltinModule("${path}")[name];
+        export default new Proxy({}, { get });
+        export const stripVTControlCharacters = (text) => get(0, "stripVTControlCharacters")(text);`,
     }));
   },
 };
@@ -166,7 +176,13 @@ export async function bundleWithPackages(
       minifyIdentifiers: shortNames,
       sourcemap: "linked",
       sourcesContent: false,
-      plugins: [requiredNodeModules, narrowImports, smallPackages, embeddedPage(root, pageInputs)],
+      plugins: [
+        requiredNodeModules,
+        lazyCommander,
+        narrowImports,
+        smallPackages,
+        embeddedPage(root, pageInputs),
+      ],
       logLevel: "warning",
     });
     const packages = packagesOf(root, usedInputs(result.metafile).concat(pageInputs));

@@ -56,7 +56,9 @@ export function formatUsageError(
   command: Command,
   args: readonly string[],
 ): string {
-  let text = complaint.replace(/^error: /, "keva: ");
+  // Surplus arguments are not repeated: they are often a password that lacks its quotes.
+  let text = complaint.replace(/^error: /, "keva: ")
+    .replace(/^(keva: too many arguments.*? but got \d+): .*/s, "$1.\n");
   for (const typed of args.flatMap((arg) => [arg, arg.slice(arg.indexOf("=") + 1)])) {
     const safe = printableText(typed);
     if (safe !== typed) text = text.replaceAll(typed, safe);

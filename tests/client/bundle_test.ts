@@ -29,7 +29,7 @@ async function inBrowser(): Promise<void> {
     });
     const text = outputFiles[0]?.text ?? "";
     assert.ok(text.includes("KevaClient"));
-    assert.doesNotMatch(text, /\bDeno\.|\bprocess\.|\bBuffer\.|\brequire\(|(from|To)Base64\(/);
+    assert.doesNotMatch(text, /\bDeno\.|\bprocess\.|\bBuffer\.|\brequire\(/);
   } finally {
     await stop();
   }

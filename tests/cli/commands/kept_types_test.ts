@@ -199,8 +199,11 @@ test("in YAML, only quotes turn a setting into a string", async (t) => {
 const PARSERS = {
   json: { write: (value: object) => JSON.stringify(value, null, 1), read: JSON.parse },
   yaml: {
+    // This writer may fold a line in the middle of an emoji.
     write: (value: object) =>
-      yamlText(value, { compat: "yaml-1.1", defaultStringType: "QUOTE_DOUBLE" }),
+      [80, 0].map((lineWidth) =>
+        yamlText(value, { compat: "yaml-1.1", defaultStringType: "QUOTE_DOUBLE", lineWidth })
+      ).find((text) => text.isWellFormed()) as string,
     read: (text: string) => parseYaml(text),
   },
   toml: { write: tomlText, read: parseToml },
