@@ -271,7 +271,7 @@ async function importChanges(
   if (!inParts) checkFitsOneRevision(difference);
   if (options.prefix !== undefined) {
     const losses = new Losses();
-    for (const text of await clashesOf(client, changes, prefix)) losses.add(text);
+    for (const text of await clashesOf(client, difference, prefix)) losses.add(text);
     for (const { key } of changes.filter(({ hasOtherEnd }) => hasOtherEnd)) {
       losses.add(`${printedKey(key)} expires or has a lease, and would become permanent`);
     }

@@ -9,6 +9,7 @@ import {
   keptType,
   kindOf,
   limits,
+  printedKey,
   type StrictKind,
   type TypedBytes,
   typeMismatchText,
@@ -27,13 +28,7 @@ import { foldersOf } from "./import_clashes.ts";
 import { needsParts } from "./import_store.ts";
 import { wrongKeyLength } from "./item_line.ts";
 import type { Losses } from "./losses.ts";
-import {
-  exportsAlike,
-  readNested,
-  TREE_FORMATS,
-  withFormerMembers,
-  writeNested,
-} from "./nested.ts";
+import { droppedMember, exportsAlike, readNested, TREE_FORMATS, writeNested } from "./nested.ts";
 import { type FileOptions, FormatError, type TreeFormat } from "./tree.ts";
 import { variableValue } from "./variable_value.ts";
 
@@ -86,11 +81,10 @@ export async function readImportSource(
       items: entries.map(itemOf),
       replacementOf(stored, item) {
         if (!treeFormat) return retyped(stored, item);
-        const name = nameOf(item.key);
-        const next = prune ? item : withFormerMembers(treeFormat, name, [stored, item]);
-        if (exportsAlike(treeFormat, name, [stored, next])) return stored;
+        if (exportsAlike(treeFormat, nameOf(item.key), [stored, item])) return stored;
         checkBareWord(stored, item);
-        return next;
+        if (!prune) checkMembersKept(stored, item);
+        return item;
       },
       ...prune
         ? { prunes: (key) => format !== "dir" || hidden || !isHidden(nameOf(key)) }
@@ -116,6 +110,17 @@ export function retyped(stored: TypedBytes, item: SourceItem): TypedBytes {
 function checkBareWord(stored: TypedBytes, item: SourceItem): void {
   const kind = item.isBareWord && kindOf(stored);
   if (kind && kind !== "null" && kind !== "string") throw mismatch(item, kind, "put it in quotes");
+}
+
+/** A file that overrides some settings must not delete others, as it would within one value. */
+function checkMembersKept(stored: TypedBytes, item: SourceItem): void {
+  const member = droppedMember([stored, item]);
+  if (member === undefined) return;
+  throw new CommandError(
+    `${item.place}: ${printedKey(item.key)} is one value, and would lose ${
+      JSON.stringify(member)
+    }; give all of its members, or delete that key first\nnothing was stored`,
+  );
 }
 
 function mismatch({ place, key }: SourceItem, kind: StrictKind, advice: string): CommandError {

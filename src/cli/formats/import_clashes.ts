@@ -2,7 +2,7 @@
 
 import { jsonOfStored, printedKey } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
-import type { Change } from "./import_changes.ts";
+import type { Difference } from "./import_changes.ts";
 import { variableName } from "./variable_name.ts";
 
 /** A prefix with more keys is not the configuration of one program, and its rest is not searched. */
@@ -11,7 +11,7 @@ const KEYS_MAX = 10_000;
 /** One sentence for each stored key that cannot be nested with a new one, or gives the same variable. */
 export async function clashesOf(
   client: KevaClient,
-  changes: readonly Change[],
+  { changes, unchanged }: Difference,
   prefix: Uint8Array,
 ): Promise<string[]> {
   const nameOf = (key: Uint8Array) => new TextDecoder().decode(key.subarray(prefix.length));
@@ -24,7 +24,7 @@ export async function clashesOf(
     added.filter((item) => jsonOfStored(item) !== "{}").map(({ key }) => [nameOf(key), key]),
   );
   const variables = new Map(added.map(({ key }) => [variableName(nameOf(key)), key]));
-  const changed = new Set(changes.map(({ key }) => nameOf(key)));
+  const inSource = new Set([...changes, ...unchanged].map(({ key }) => nameOf(key)));
   const stored = await Array.fromAsync(client.list({ prefix, limit: KEYS_MAX })).catch((error) => {
     if (error instanceof KevaError && error.status === 403) return [];
     throw error;
@@ -36,7 +36,7 @@ export async function clashesOf(
         printedKey(other)
       } ${what}; delete the former, as --prune does`,
     );
-  for (const { key } of stored.filter(({ key }) => !changed.has(nameOf(key)))) {
+  for (const { key } of stored.filter(({ key }) => !inSource.has(nameOf(key)))) {
     const same = variables.get(variableName(nameOf(key)));
     // Names with other signs, such as texts to translate, are not meant as variables.
     if (same && [key, same].every((one) => /^[\w./-]+$/.test(nameOf(one)))) {

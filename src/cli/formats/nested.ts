@@ -155,25 +155,17 @@ function exportedValue(
   return { kind: "string", text: textOf(entry) };
 }
 
-/** The new value of a key. A mapping that is stored whole keeps the members that the file lacks. */
-export function withFormerMembers(
-  format: TreeFormat,
-  name: string,
-  [stored, next]: readonly [TypedBytes, TypedBytes],
-): TypedBytes {
-  if (![stored, next].every((one) => kindOf(one) === "object")) return next;
-  const [before, after] = [stored, next].map((one) =>
-    exportedValue(format, { ...one, name }, () => {})
-  );
-  return storedValue(format, merged(before, after as Tree), undefined);
+/** The name of a member that the first value has, at any depth, and the second lacks. */
+export function droppedMember(values: readonly [TypedBytes, TypedBytes]): string | undefined {
+  const [before, after] = values.map((one) => typedValue(one)?.tree);
+  return lackedBy(after, before);
 }
 
-function merged(before: Tree | undefined, after: Tree): Tree {
-  if (before?.kind !== "mapping" || after.kind !== "mapping") return after;
-  for (const [name, { value }] of after.members) {
-    before.members.set(name, { value: merged(before.members.get(name)?.value, value) });
-  }
-  return before;
+function lackedBy(after: Tree | undefined, before: Tree | undefined): string | undefined {
+  if (before?.kind !== "mapping" || after?.kind !== "mapping") return undefined;
+  return before.members.entries().map(([name, { value }]) =>
+    after.members.has(name) ? lackedBy(after.members.get(name)?.value, value) : name
+  ).find((name) => name !== undefined);
 }
 
 /** Whether an export in this format has the same for both values of a key. */

@@ -21,15 +21,25 @@ test("a setting that is spelled anew is not imported beside its former self", as
   assert.match((await load("db: {max_size: 6}")).stderr, /become one variable/);
 });
 
+test("a file may have two keys with one variable, also if one of them is stored", async (t) => {
+  for (const stdin of ["save: a", "save: a\nSave: b"]) {
+    assert.equal((await t.keva("import --prefix p --format yaml", { stdin })).exit, 0);
+  }
+});
+
 test("only --prune takes members out of a mapping that is stored whole", async (t) => {
-  const load = async (members: string, flags = "") => {
-    await t.keva(`import --prefix p --format yaml${flags}`, { stdin: `notes: {${members}}` });
-    return (await t.stored())["p/notes"];
-  };
+  const load = async (members: string, flags = "") =>
+    (await t.keva(`import --prefix p --format yaml${flags}`, { stdin: `notes: {${members}}` }))
+      .stderr;
   await load("a.io/x: True, a.io/y: {b: 1, c: 2}");
-  const both = "{a.io/x: True, a.io/y: {b: 1, c: 3}, a.io/z: new}";
-  assert.deepEqual([await load("a.io/z: new, a.io/y: {c: 3}"), await load("")], [both, both]);
-  assert.equal(await load("a.io/z: new", " --prune"), '{"a.io/z":"new"}');
+  const before = await t.stored();
+  assert.match(await load("a.io/z: new"), /p\/notes is one value, and would lose "a.io\/x"/);
+  assert.match(await load("a.io/x: True, a.io/y: {c: 3}"), /would lose "b"/);
+  assert.deepEqual(await t.stored(), before);
+  await load("a.io/x: 1, a.io/y: 2, a.io/z: 3");
+  assert.deepEqual(await t.stored(), { "p/notes": '{"a.io/x":1,"a.io/y":2,"a.io/z":3}' });
+  await load("a.io/z: new", " --prune");
+  assert.deepEqual(await t.stored(), { "p/notes": '{"a.io/z":"new"}' });
 });
 
 test("Ruby's symbols are refused, and its templates get no backslashes", async (t) => {
