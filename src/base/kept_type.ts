@@ -7,14 +7,15 @@
 
 import { fromUtf8, latin1Text } from "./bytes.ts";
 import { U64_CONTENT_TYPE, V8_CONTENT_TYPE } from "./deno_values.ts";
+import { literalOf } from "./literals.ts";
 import { printedKey } from "./printed.ts";
 import { err, ok, type Result } from "./result.ts";
 import { isJsonType, syntaxOf, typedJson } from "./typed_value.ts";
 
 export type TypedBytes = { readonly value: Uint8Array; readonly contentType: string };
 
-/** What programs get for a typed value. A date is a string to them. */
-export type ValueKind = "boolean" | "number" | "string" | "list" | "object" | "null";
+/** What programs get for a typed value. A date or time reaches them as a string. */
+export type ValueKind = "boolean" | "number" | "string" | "date" | "list" | "object" | "null";
 /** The kinds for which a write can be refused. Any text can take the place of a string. */
 export type StrictKind = Exclude<ValueKind, "string">;
 
@@ -45,7 +46,14 @@ export function jsonOfStored({ value, contentType }: TypedBytes): string | undef
 /** Undefined if programs get the value as text or bytes. */
 export function kindOf(stored: TypedBytes): ValueKind | undefined {
   const json = jsonOfStored(stored);
-  return json === undefined ? undefined : KINDS[json.charAt(0)] ?? "number";
+  if (json === undefined) return undefined;
+  const kind = KINDS[json.charAt(0)] ?? "number";
+  return kind === "string" && isDate(stored) ? "date" : kind;
+}
+
+function isDate({ value, contentType }: TypedBytes): boolean {
+  const syntax = syntaxOf(contentType) ?? "json";
+  return syntax !== "json" && literalOf(latin1Text(value).trim(), syntax)?.kind === "time";
 }
 
 /** A long value is known by its first character, unless it is a file of YAML or TOML. */
@@ -79,6 +87,7 @@ export function keptType(former: TypedBytes, next: TypedBytes): Result<string, S
 const KIND_TEXTS: Readonly<Record<StrictKind, string>> = {
   boolean: "a boolean such as true",
   number: "a number such as 1.5",
+  date: "a date or time such as 2030-12-31",
   list: 'a list such as ["a", 1]',
   object: 'an object such as {"a": 1}',
   null: "null, so it is open whether the new value is text (text/plain) or not (application/json)",

@@ -56,8 +56,23 @@ export function literalOf(text: string, syntax: Syntax): Literal | undefined {
   const patterns: Readonly<Record<string, RegExp>> = PATTERNS[syntax];
   const kind = KINDS.find((one) => patterns[one]?.test(text));
   if (kind === "null") return { kind, json: "null" };
+  if (kind === "time" && !isRealTime(text)) {
+    return syntax === "yaml" ? { kind: "unclear" } : undefined;
+  }
   if (kind === "boolean") return { kind, json: text.toLowerCase() };
   return kind === "number" ? { kind, json: jsonNumber(text) } : kind && { kind };
+}
+
+/** Parsers refuse a whole file for a day such as April 31. */
+function isRealTime(text: string): boolean {
+  const [year = 1, month = 1, day = 1] = /^(\d{4})-(\d+)-(\d+)/.exec(text)?.slice(1).map(Number) ??
+    [];
+  const isLeapYear = year % 4 === 0 && (year % 100 !== 0 || year % 400 === 0);
+  const days = [31, isLeapYear ? 29 : 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31][month - 1] ?? 0;
+  return day >= 1 && day <= days && text.matchAll(/(\d+):(\d+)(?::(\d+))?/g)
+    .every(([, hour, minute, second = 0]) =>
+      Number(hour) < 24 && Number(minute) < 60 && Number(second) <= 60
+    );
 }
 
 /** It works on the digits, so that none is lost, and a float stays one for languages that care. */

@@ -286,6 +286,7 @@ export async function buildCommandLineParser(context: Context, name = "help"): P
   const program = new Command("keva")
     .description("A distributed key-value store: linearizable, durable, one binary.")
     .version(context.version, "-V, --version", "print the version")
+    .enablePositionalOptions() // Or a value such as -Vq8x would print the version, and succeed.
     .usage("COMMAND [options]")
     .addHelpText("after", EPILOGUE)
     .hook("preAction", (_, command) => inheritFlags(context, command));

@@ -22,8 +22,8 @@ const EPILOGUE = `
 Without VALUE and --file, the value is read from standard input. Empty input is refused: an empty
 value is written as "", with --empty.
 
-Without --content-type, the key keeps its type. If it holds JSON, or an imported number, boolean or
-list, a value of another kind is refused.
+Without --content-type, the key keeps its type. If it holds JSON, or an imported number, date,
+boolean or list, a value of another kind is refused.
 
 Examples:
   keva put greeting hello

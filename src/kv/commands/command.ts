@@ -156,6 +156,7 @@ const STEP_FAILURES: readonly StepFailure[] = [
   "list",
   "object",
   "null",
+  "date",
 ];
 const REFUSALS: readonly CommandRefusalReason[] = [
   "tooManyItems",

@@ -1,7 +1,7 @@
 /** Opens a file in the user's editor. */
 
 import { err, ok, type RunEditor } from "../../base/mod.ts";
-import { programFailureOf } from "./guarded_program.ts";
+import { programFailureOf } from "./program_failure.ts";
 import { envBeforeLauncher } from "./launcher.ts";
 
 /** Returns a function that runs the editor. It gets the environment as it is at this call. */
@@ -27,7 +27,9 @@ export function editorRunner(): RunEditor {
         `the editor ${editor} ${isMissing ? "cannot run (set EDITOR)" : `ended with ${code}`}`,
       );
     } catch (error) {
-      return err(`the editor ${editor} cannot run: ${programFailureOf(error).reason}`);
+      return err(
+        `the editor ${editor} cannot run: ${programFailureOf(error, shell as string).reason}`,
+      );
     }
   };
 }

@@ -29,6 +29,7 @@ import {
   sharesForeground,
 } from "./process_family.ts";
 import { ProgramChildren } from "./program_children.ts";
+import { programFailureOf, reasonOf } from "./program_failure.ts";
 
 const GUARD_ARGUMENT = "_guard";
 /** Timers stand still while the machine is suspended, so the guard also looks at the clock. */
@@ -196,7 +197,7 @@ class Program implements GuardedProgram {
       this.#tellGuard(false);
       return ok(child.status.then((status) => (this.#status = status).code));
     } catch (error) {
-      return err(programFailureOf(error));
+      return err(programFailureOf(error, name, { ...env, ...variables }["PATH"]));
     }
   }
 
@@ -343,23 +344,4 @@ class Countdown {
       Math.min(this.#endsAtMs - performance.now(), this.#endsAtWallMs - Date.now()),
     );
   }
-}
-
-export function programFailureOf(error: unknown): ProgramFailure {
-  const isMissing = error instanceof Deno.errors.NotFound && !isDirectoryDeleted();
-  return { isMissing, reason: reasonOf(error) };
-}
-
-function isDirectoryDeleted(): boolean {
-  return tryOrUndefined(() => Deno.cwd()) === undefined;
-}
-
-function reasonOf(error: unknown): string {
-  if (isDirectoryDeleted()) return "the current directory was deleted";
-  // The runtime enters the current directory again for each child, which fails after `sudo -u`.
-  const isShutOut = error instanceof Deno.errors.PermissionDenied &&
-    tryOrUndefined(() => Deno.statSync(`${Deno.cwd()}/.`)) === undefined;
-  if (isShutOut) return "this user may not enter the current directory; change to another";
-  const message = error instanceof Error ? error.message : String(error);
-  return message.replace(/^Failed to spawn '.*': /s, "").replace(/ \(os error \d+\)$/, "");
 }

@@ -8,7 +8,7 @@ import {
   type ProgramRunOptions,
   type Result,
 } from "../../base/mod.ts";
-import { programFailureOf } from "./guarded_program.ts";
+import { isMissing, programFailureOf } from "./program_failure.ts";
 import { envBeforeLauncher } from "./launcher.ts";
 import { ProcessTree } from "./process_family.ts";
 
@@ -21,20 +21,6 @@ export function createProgramFinder(): FindProgram {
   };
 }
 
-/** Whether the program certainly does not exist. Always false on Windows, whose search differs. */
-function isMissing(name: string, path: string | undefined): boolean {
-  if (Deno.build.os === "windows" || path === undefined) return false;
-  const files = name.includes("/") ? [name] : path.split(":").map((one) => `${one || "."}/${name}`);
-  return files.every((file) => {
-    try {
-      Deno.statSync(file);
-      return false;
-    } catch (error) {
-      return !(error instanceof Deno.errors.NotCapable);
-    }
-  });
-}
-
 async function runProgram(
   [name = "", ...args]: readonly string[],
   { variables: env, input, signal, graceMs }: ProgramRunOptions,
@@ -45,7 +31,7 @@ async function runProgram(
     const options = { args, clearEnv: true, env, detached: hasGroups };
     child = new Deno.Command(name, { ...options, stdin: "piped" }).spawn();
   } catch (error) {
-    return err(programFailureOf(error));
+    return err(programFailureOf(error, name, env["PATH"]));
   }
   // The write is not awaited and may fail, because a program need not read its input.
   const writer = child.stdin.getWriter();

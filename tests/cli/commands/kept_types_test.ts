@@ -64,11 +64,23 @@ const CASES: readonly [yaml: string, text: string, value?: unknown][] = [
   ["~", "secret", "secret"],
   ["~", "007"],
   ["text", "5", "5"],
-  ["2026-01-02", "5", "5"],
+  ["2026-01-02", "30.04.2027"],
+  ["2026-01-02", "2027-04-31"],
+  ["2026-01-02", "2027-04-30T24:30:00Z"],
   [`[${"1, ".repeat(2_000)}True]`, "[2]", [2]],
   [`[${"1, ".repeat(2_000)}1]`, "2"],
   ["[True]", `[${"a, ".repeat(22_000)}a]`],
 ];
+
+test("a date stays a date, and no export has a day that does not exist", async (t) => {
+  await t.keva("import --prefix p --format toml", { stdin: "a = 2027-03-31" });
+  const exported = async () => parseToml((await t.keva("export p --format toml")).stdout)["a"];
+  assert.match((await t.keva("put p/a 2027-02-29")).stderr, /holds a date or time/);
+  await t.keva("put p/a 2028-02-29");
+  assert.equal(Number(await exported()), Date.parse("2028-02-29"));
+  await t.keva("put p/a 2027-04-31 --content-type application/toml");
+  assert.equal(await exported(), "2027-04-31");
+});
 
 test("a write that names no type keeps that of its key, or is refused", async (t) => {
   for (const [way, write] of Object.entries({ ...WRITERS, importEnv })) {

@@ -42,6 +42,12 @@ test("only --prune takes members out of a mapping that is stored whole", async (
   assert.deepEqual(await t.stored(), { "p/notes": '{"a.io/z":"new"}' });
 });
 
+test("a value that begins with -V does not print the version in place of a write", async (t) => {
+  for (const line of ["put p/a -Vq8x", "get p/a --version 2"]) {
+    assert.match((await t.keva(line)).stderr, /unknown option/);
+  }
+});
+
 test("Ruby's symbols are refused, and its templates get no backslashes", async (t) => {
   const load = (stdin: string) => t.keva("import --prefix p --format yaml", { stdin });
   for (const text of [":queue: a", "level: :debug"]) {

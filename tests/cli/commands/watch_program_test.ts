@@ -95,6 +95,20 @@ testWith("a command that fails ends the watch, unless it is to keep going", [LIN
   assert.match(killed.stderr, /--from 1\n$/);
 });
 
+testWith("a script with Windows line ends is not called missing", [LINUX], async () => {
+  const script = await Deno.makeTempFile();
+  try {
+    await Deno.writeTextFile(script, "#!/bin/sh\r\necho\r\n", { mode: 0o700 });
+    const options = { variables: {}, input: new Uint8Array(0), graceMs: 0 };
+    const { signal } = new AbortController();
+    const ended = await createProgramFinder()([script])?.({ ...options, signal });
+    assert.ok(ended?.ok === false && !ended.error.isMissing);
+    assert.match(ended.error.reason, /Windows line ends/);
+  } finally {
+    await Deno.remove(script);
+  }
+});
+
 testWith("a missing command is reported before the watch begins", [LINUX], async () => {
   const overrides = { findProgram: createProgramFinder() };
   for (const name of ["no-such-program", "./sh", "echo hello"]) {
