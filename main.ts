@@ -7,7 +7,7 @@ import {
   needsSubprocessPermission,
   reportCrash,
   run,
-} from "./src/cli/mod.ts";
+} from "./src/apps/cli/mod.ts";
 import {
   age,
   browserOpener,
@@ -28,7 +28,7 @@ import {
   thisProcess,
   tlsDialer,
   tlsFetch,
-} from "./src/platform/mod.ts";
+} from "./src/server/platform/mod.ts";
 import { isForeignVariable } from "./tools/npm/deno_options.js";
 
 // This comes first, because any signal listener hides that the process runs under `nohup`.

@@ -5,7 +5,7 @@
  */
 
 export * from "./client/public.ts";
-export type { Config } from "./config/mod.ts";
+export type { Config } from "./server/config/mod.ts";
 export {
   createTestCluster,
   KevaNode,

@@ -10,9 +10,9 @@
 import { basename } from "node:path";
 import type { Metafile, OutputFile } from "esbuild";
 
-const COMMAND = /^src\/cli\/commands\//;
+const COMMAND = /^src\/apps\/cli\/commands\//;
 /** These load nothing more after their first request. */
-const SHORT_COMMAND = /^src\/cli\/commands\/(get|put|delete|list|txn)\.ts$/;
+const SHORT_COMMAND = /^src\/apps\/cli\/commands\/(get|put|delete|list|txn)\.ts$/;
 
 const INDEX_MODULE = "index.js";
 

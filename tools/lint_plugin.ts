@@ -1,7 +1,7 @@
 /**
  * The lint rule keva/no-ambient.
  *
- * Outside of src/platform, code uses time, randomness, disk, network and the console only through the
+ * Outside of src/server/platform, code uses time, randomness, disk, network and the console only through the
  * ports of src/base/ports.ts. Otherwise the simulator could not repeat a run from its seed. The rule
  * compares only names, so local variables must not have the names of forbidden globals.
  */
@@ -54,9 +54,9 @@ const SOURCES = fileURLToPath(new URL("../src/", import.meta.url)).replaceAll("\
 function allowed(filename: string): string[] | undefined {
   const path = filename.replaceAll("\\", "/");
   if (!path.startsWith(SOURCES)) return undefined;
-  if (path.startsWith(`${SOURCES}platform/`)) return undefined;
+  if (path.startsWith(`${SOURCES}server/platform/`)) return undefined;
   // The page runs only in browsers, and its type check knows neither Deno nor Node.
-  if (path.startsWith(`${SOURCES}ui/`)) return undefined;
+  if (path.startsWith(`${SOURCES}apps/ui/`)) return undefined;
   return path.startsWith(`${SOURCES}client/`) ? CLIENT_MAY_USE : [];
 }
 

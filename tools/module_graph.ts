@@ -7,7 +7,7 @@ import { fromFileUrl, ROOT, toFileUrl } from "./paths.ts";
 import { type Layer, LAYERS, ROOTS, SUBFOLDERS } from "./layers.ts";
 
 export interface Import {
-  /** Relative to the root of the project, such as `src/raft/log.ts`. */
+  /** Relative to the root of the project, such as `src/consensus/raft/log.ts`. */
   from: string;
   to: string;
   typeOnly: boolean;
@@ -65,7 +65,14 @@ async function denoInfo(files: string[]): Promise<Info> {
 
 /** The folder of src with this module. Undefined for src/mod.ts and modules outside of src. */
 export function folderOf(path: string): string | undefined {
-  return /^src\/([^/]+)\//.exec(path)?.[1];
+  const [, outer, inner] = /^src\/([^/]+)\/(?:([^/]+)\/)?/.exec(path) ?? [];
+  return layerOf(`${outer}/${inner}`, LAYERS)?.folder ?? outer;
+}
+
+/** The file or subfolder of its folder that has this module. A subfolder ends with a slash. */
+function partOf(path: string): string | undefined {
+  const folder = folderOf(path);
+  return folder && /^[^/]+\/?/.exec(path.slice(`src/${folder}/`.length))?.[0];
 }
 
 /** Imports that the table does not allow, or that do not use the mod.ts of another folder. */
@@ -139,12 +146,16 @@ export function unreachable({ modules, imports }: ModuleGraph, roots: string[] =
  * errors, but the files of a cycle are hard to understand separately.
  */
 export function folderCycles(imports: Import[]): string[] {
-  return cyclesBy(imports, folderOf);
+  const outermost = (path: string) => folderOf(path)?.split("/")[0];
+  return [...new Set([folderOf, outermost].flatMap((groupOf) => cyclesBy(imports, groupOf)))];
 }
 
 /** Import cycles between subfolders, such as `api/http`. A file outside of them stands for itself. */
 export function subfolderCycles(imports: Import[]): string[] {
-  return cyclesBy(imports, (path) => /^src\/([^/]+\/[^/]+)/.exec(path)?.[1]);
+  return cyclesBy(
+    imports,
+    (path) => folderOf(path) && `${folderOf(path)}/${partOf(path)}`.replace(/\/$/, ""),
+  );
 }
 
 /** Imports between subfolders that are not from a later row of `SUBFOLDERS` to an earlier one. */
@@ -153,7 +164,7 @@ export function subfolderFaults(imports: Import[]): string[] {
     const folder = folderOf(from);
     const rows = SUBFOLDERS[folder ?? ""];
     if (rows === undefined || folder !== folderOf(to)) return [];
-    const [source, target] = [from, to].map((path) => /^src\/[^/]+\/([^/]+)\//.exec(path)?.[1]);
+    const [source, target] = [from, to].map((path) => /(.*)\/$/.exec(partOf(path) ?? "")?.[1]);
     if (source === undefined || target === undefined || source === target) return [];
     const rowOf = (name: string) => rows.findIndex((row) => row.includes(name));
     const missing = [source, target].find((name) => rowOf(name) === -1);

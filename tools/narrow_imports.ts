@@ -9,7 +9,7 @@ import { dirname, resolve } from "node:path";
 import type { Plugin } from "esbuild";
 
 /** More importers would split the bundle into more modules, and each takes time to load. */
-const IMPORTERS = /[\\/]src[\\/](host|cli[\\/](connect|io))[\\/]/;
+const IMPORTERS = /[\\/]src[\\/](server[\\/]host|apps[\\/]cli[\\/](connect|io))[\\/]/;
 const FOLDERS = /\/(host|config|storage)\/mod\.ts$/;
 
 export const narrowImports: Plugin = {

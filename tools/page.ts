@@ -1,4 +1,4 @@
-/** Builds the web page of src/ui for browsers, as the module that replaces {@link PAGE_MODULE}. */
+/** Builds the web page of src/apps/ui for browsers, as the module that replaces {@link PAGE_MODULE}. */
 
 import { createHash } from "node:crypto";
 import { gzipSync } from "node:zlib";
@@ -10,7 +10,7 @@ export const PAGE_MODULE = /[\\/]src[\\/]api[\\/]page[\\/]embedded\.ts$/;
 /** Of all files together, before compression. */
 const PAGE_BYTES_MAX = 350_000;
 
-const SOURCES = "src/ui";
+const SOURCES = "src/apps/ui";
 const COPIED = ["index.html", "icon.svg"];
 const TYPES: Readonly<Record<string, string>> = {
   html: "text/html; charset=utf-8",

@@ -5,8 +5,8 @@
 
 import type { Lock } from "./complete_lock.ts";
 
-/** The required parts of the first comment in every src/<folder>/mod.ts. */
-const HEADER = ["Duty:", "Invariants:", "May import:"];
+/** The required parts of the first comment in every mod.ts of a folder. */
+const HEADER = ["Duty:", "Invariants:"];
 
 // The brackets keep this line from matching itself.
 const NOTE = /\b(?:TO[D]O|FIX[M]E)\b(?!\(#\d+\)| #\d+)/;

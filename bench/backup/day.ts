@@ -1,10 +1,10 @@
 /** Makes the files of a busy cluster with its own code, but without waiting between them. */
 
-import { backupName, ChangeKeeper, openStore, storedName } from "../../src/backup/mod.ts";
-import { saveFile } from "../../src/backup/keep/save.ts";
+import { backupName, ChangeKeeper, openStore, storedName } from "../../src/storage/backup/mod.ts";
+import { saveFile } from "../../src/storage/backup/keep/save.ts";
 import { termMarkAt } from "../../src/node/backups/backup_id.ts";
 import { committedEntries } from "../../src/node/backups/committed_log.ts";
-import { age, nativeHash } from "../../src/platform/mod.ts";
+import { age, nativeHash } from "../../src/server/platform/mod.ts";
 import { SimCluster } from "../../tests/support/sim_cluster.ts";
 import { SimDisk } from "../../tests/support/sim_disk.ts";
 import { valueOf } from "../../tests/support/value_of.ts";

@@ -1,8 +1,8 @@
 /** Runs a node in virtual time with a bucket in memory, and counts the requests of one hour. */
 
 import { setImmediate } from "node:timers/promises";
-import { age } from "../../src/platform/mod.ts";
-import { bucket } from "../../tests/backup/places.ts";
+import { age } from "../../src/server/platform/mod.ts";
+import { bucket } from "../../tests/storage/backup/places.ts";
 import { ObjectStore } from "../../tests/support/object_store.ts";
 import { SimCluster } from "../../tests/support/sim_cluster.ts";
 import { VirtualClock } from "../../tests/support/virtual_clock.ts";

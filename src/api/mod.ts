@@ -1,5 +1,5 @@
 /**
- * Layer 4: the protocols for clients.
+ * The protocols for clients.
  *
  * Duty: each protocol decodes requests, calls the service, and encodes its answers. Everything
  * about data is decided by the service.
@@ -8,7 +8,6 @@
  * - no input causes an exception, and none is read beyond the limits of `http/limits.ts`;
  * - an ambiguous request is refused, because a proxy might understand it differently;
  * - responses of HTTP/1.1 keep the order of the requests, and stored data cannot add headers.
- * May import: base, service; wire types.
  *
  * A request passes through `server/server.ts`, a connection of `http1/` or `http2/`,
  * `http/router.ts`, and the handler of its route in the folder of its protocol. `tools/layers.ts`

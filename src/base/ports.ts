@@ -1,5 +1,5 @@
 /**
- * The ports: interfaces to time, randomness, disk, network and processes. `src/platform` implements
+ * The ports: interfaces to time, randomness, disk, network and processes. `src/server/platform` implements
  * them with the operating system, the tests with simulations, and both must pass the same contract
  * tests. All other code uses only these ports, so that a simulated run can be repeated from its
  * seed.

@@ -1,7 +1,7 @@
 /** Arguments that the types forbid, but that a program in JavaScript can pass, and empty ones. */
 
 import { invalidArgument } from "./error.ts";
-import { isBinary, typeNameOf } from "./key_target.ts";
+import { isBinary, typeNameOf } from "./encoding/key_target.ts";
 import type { Bytes } from "./types.ts";
 
 /** Takes text or bytes for a prefix. */

@@ -1,36 +1,47 @@
 /** `KevaClient`: each operation of a cluster as a method. */
 
-import { isJsonType, typedJson, utf8 } from "../base/mod.ts";
-import { BackgroundChecks } from "./background_checks.ts";
-import { openBackup } from "./backup.ts";
+import { utf8 } from "../base/mod.ts";
+import { isJsonType, typedJson } from "../model/mod.ts";
+import { BackgroundChecks } from "./transport/background_checks.ts";
+import { openBackup } from "./requests/backup.ts";
 import { warnOnConsole } from "./callbacks.ts";
-import { ClearTextRule } from "./clear_text.ts";
-import { type CredentialFiles, credentialsInFiles } from "./credential_files.ts";
-import { type Credentials, type CredentialSource, CredentialStore } from "./credentials.ts";
+import { ClearTextRule } from "./transport/clear_text.ts";
+import { type CredentialFiles, credentialsInFiles } from "./transport/credential_files.ts";
+import {
+  type Credentials,
+  type CredentialSource,
+  CredentialStore,
+} from "./transport/credentials.ts";
 import { pause } from "./deadline.ts";
-import { TokenReplacement } from "./token_replacement.ts";
-import { requestDrain } from "./drain.ts";
-import { parseEndpoint, urlOf } from "./endpoint.ts";
+import { TokenReplacement } from "./transport/token_replacement.ts";
+import { requestDrain } from "./requests/drain.ts";
+import { parseEndpoint, urlOf } from "./transport/endpoint.ts";
 import { invalidArgument, KevaError } from "./error.ts";
-import { json } from "./json_answer.ts";
-import { diff, history } from "./history.ts";
-import { Interruption } from "./interruption.ts";
-import { bytesFromJsonField } from "./json_fields.ts";
-import { LeaseKeeper, Stopwatch } from "./kept_lease.ts";
-import { bytesOf, bytesParameter, isBinary, keyTarget, withParameters } from "./key_target.ts";
-import { list, type ListPageFetcher, queryParametersForRead, revisionAt } from "./list.ts";
-import { acquireLock, holder, watchHolder } from "./lock.ts";
-import { EndpointSelector } from "./node_order.ts";
-import { Period } from "./period.ts";
-import { revert } from "./revert.ts";
-import { awaitRemoval } from "./removal.ts";
+import { json } from "./transport/json_answer.ts";
+import { diff, history } from "./requests/history.ts";
+import { Interruption } from "./requests/interruption.ts";
+import { bytesFromJsonField } from "./encoding/json_fields.ts";
+import { LeaseKeeper, Stopwatch } from "./helpers/kept_lease.ts";
+import {
+  bytesOf,
+  bytesParameter,
+  isBinary,
+  keyTarget,
+  withParameters,
+} from "./encoding/key_target.ts";
+import { list, type ListPageFetcher, queryParametersForRead, revisionAt } from "./requests/list.ts";
+import { acquireLock, holder, watchHolder } from "./helpers/lock.ts";
+import { EndpointSelector } from "./transport/node_order.ts";
+import { Period } from "./helpers/period.ts";
+import { revert } from "./helpers/revert.ts";
+import { awaitRemoval } from "./requests/removal.ts";
 import {
   type Answer,
   AsOfRevisionHeader,
   type Fetch,
   type Request,
   Transport,
-} from "./transport.ts";
+} from "./transport/transport.ts";
 import type {
   AccessChangeOptions,
   AuthorityView,
@@ -114,17 +125,25 @@ import type {
   WatchOptions,
   WriteOptions,
 } from "./types.ts";
-import { parseTransactionAnswer, transactionToJson, TXN_ROUTE } from "./txn.ts";
-import { watch, watchMembers } from "./watch.ts";
+import { parseTransactionAnswer, transactionToJson, TXN_ROUTE } from "./requests/txn.ts";
+import { watch, watchMembers } from "./requests/watch.ts";
 import { checkFunction, checkPrefixGiven, encodedName, withKeys, withPrefix } from "./arguments.ts";
 import * as known from "./options.ts";
 import { checked, undefinedOption } from "./options.ts";
-import { LiveValue } from "./live.ts";
-import { KeptKey } from "./registration.ts";
-import { Updater } from "./update.ts";
-import { bodyOf, JSON_TYPE, jsonOf, jsonText, notJson, readable, STRING_TYPE } from "./values.ts";
-import { runLocked } from "./with_lock.ts";
-import { randomKey } from "./idempotency_key.ts";
+import { LiveValue } from "./helpers/live.ts";
+import { KeptKey } from "./helpers/registration.ts";
+import { Updater } from "./helpers/update.ts";
+import {
+  bodyOf,
+  JSON_TYPE,
+  jsonOf,
+  jsonText,
+  notJson,
+  readable,
+  STRING_TYPE,
+} from "./encoding/values.ts";
+import { runLocked } from "./helpers/with_lock.ts";
+import { randomKey } from "./transport/idempotency_key.ts";
 
 export type { Fetch };
 

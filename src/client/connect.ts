@@ -3,8 +3,8 @@
 import { warnOnConsole } from "./callbacks.ts";
 import { KevaClient, type KevaClientOptions } from "./client.ts";
 import { invalidArgument, KevaError } from "./error.ts";
-import { typeNameOf } from "./key_target.ts";
-import { requireOneOrigin } from "./one_origin.ts";
+import { typeNameOf } from "./encoding/key_target.ts";
+import { requireOneOrigin } from "./transport/one_origin.ts";
 import { checked, CLIENT, READY } from "./options.ts";
 import { isEmptyVariable, variable } from "./runtime.ts";
 import type {

@@ -1,6 +1,7 @@
 /** `KevaError`, the only error that the client throws. */
 
-import { parseRemoteReason, printedKey } from "../base/mod.ts";
+import { printedKey } from "../base/mod.ts";
+import { parseRemoteReason } from "../model/mod.ts";
 
 /** Whether a failed request may have changed anything: `none` means certainly not. */
 export type Effect = "none" | "unknown";

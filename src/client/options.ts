@@ -4,7 +4,7 @@
  */
 
 import { invalidArgument } from "./error.ts";
-import { typeNameOf } from "./key_target.ts";
+import { typeNameOf } from "./encoding/key_target.ts";
 import type * as types from "./types.ts";
 
 export type Names<T> = { readonly [Name in T extends unknown ? keyof T : never]: true };

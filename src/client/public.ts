@@ -4,8 +4,14 @@ import "./async_dispose.ts";
 
 export { type Fetch, KevaClient, type KevaClientOptions } from "./client.ts";
 export { connect, type ConnectedClient, type ConnectOptions } from "./connect.ts";
-export type { Credentials } from "./credentials.ts";
+export type { Credentials } from "./transport/credentials.ts";
 export { type Effect, KevaError } from "./error.ts";
-export { type Endpoint, parseEndpoint, parseEndpoints, PORT_STANDARD, urlOf } from "./endpoint.ts";
-export { keyTarget } from "./key_target.ts";
+export {
+  type Endpoint,
+  parseEndpoint,
+  parseEndpoints,
+  PORT_STANDARD,
+  urlOf,
+} from "./transport/endpoint.ts";
+export { keyTarget } from "./encoding/key_target.ts";
 export type * from "./types.ts";

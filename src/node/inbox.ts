@@ -1,7 +1,7 @@
 /** Passes the events of the links and of storage to the parts that they concern. */
 
-import type { PeerMessage, ReceivedCall } from "../peers/mod.ts";
-import type { LogWrite, Message, NodeId } from "../raft/mod.ts";
+import type { PeerMessage, ReceivedCall } from "../consensus/peers/mod.ts";
+import type { LogWrite, Message, NodeId } from "../consensus/raft/mod.ts";
 import { describeStorageError, type StorageError } from "../storage/mod.ts";
 import { encodeStatus } from "./core/cluster_view.ts";
 import { decodeNotice } from "./core/peer_notices.ts";

@@ -7,15 +7,8 @@
  * for a timer.
  */
 
-import {
-  ChangeNotifier,
-  CHECKPOINT_FORMAT_LEVEL,
-  err,
-  limits,
-  type Result,
-  sleep,
-  untilDeadline,
-} from "../base/mod.ts";
+import { ChangeNotifier, err, limits, type Result, sleep, untilDeadline } from "../base/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL } from "../model/mod.ts";
 import {
   type Command,
   commandBytes,
@@ -24,9 +17,9 @@ import {
   type Outcome,
   outcomeBytesMax,
   type Unreadable,
-} from "../kv/mod.ts";
-import type { Links } from "../peers/mod.ts";
-import type { LogDamage, Message } from "../raft/mod.ts";
+} from "../state/kv/mod.ts";
+import type { Links } from "../consensus/peers/mod.ts";
+import type { LogDamage, Message } from "../consensus/raft/mod.ts";
 import type { LoopControl } from "./core/context.ts";
 import { failures } from "./core/failures.ts";
 import type { NodeHaltOptions, NodeOptions } from "./core/options.ts";

@@ -11,9 +11,9 @@ import {
   locationText,
   RecentHistogram,
 } from "../base/mod.ts";
-import type { NodeId, Role } from "../raft/mod.ts";
-import { describeUnreadable } from "../values/mod.ts";
-import type { NodeStatus } from "../wire/mod.ts";
+import type { NodeId, Role } from "../consensus/raft/mod.ts";
+import { describeUnreadable } from "../state/values/mod.ts";
+import type { NodeStatus } from "../model/wire/mod.ts";
 import type { Backups } from "./backups/backups.ts";
 import type { BackupRecipients } from "./backups/recipients.ts";
 import type { Applier } from "./core/applier.ts";

@@ -1,12 +1,11 @@
 /**
- * Layer 3: the replica.
+ * The replica.
  *
  * Duty: the loop that connects Raft, storage, peers and the state machine: writes, reads,
  * forwarding, snapshots, and the status of the node. node.ts is what the service sees; parts.ts
  * connects the parts, loop.ts runs them, and inbox.ts passes events to them.
  * Invariants: N1 to N11, documented next to the state that they protect. Every request gets exactly
  * one answer, and a failed write says whether it may have happened.
- * May import: base, raft, values, kv, storage, peers, backup, members; wire types.
  */
 
 export { loadSnapshot, type SnapshotLoadOptions } from "./core/load_snapshot.ts";

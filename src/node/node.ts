@@ -11,9 +11,9 @@ import {
   type PublicKeyBytes,
   type Result,
 } from "../base/mod.ts";
-import { type Command, type KvState, type Outcome, raiseLevelCommand } from "../kv/mod.ts";
-import type { MemberRegistry } from "../members/mod.ts";
-import type { KeysByNode, LinkKeyStatus } from "../peers/mod.ts";
+import { type Command, type KvState, type Outcome, raiseLevelCommand } from "../state/kv/mod.ts";
+import type { MemberRegistry } from "../consensus/members/mod.ts";
+import type { KeysByNode, LinkKeyStatus } from "../consensus/peers/mod.ts";
 import {
   type Index,
   isVoter,
@@ -21,9 +21,9 @@ import {
   type Membership,
   type NodeId,
   type RaftStatus,
-} from "../raft/mod.ts";
+} from "../consensus/raft/mod.ts";
 import type { Scrub } from "../storage/mod.ts";
-import type { MemberList, NodeStatus } from "../wire/mod.ts";
+import type { MemberList, NodeStatus } from "../model/wire/mod.ts";
 import { streamBackup } from "./backups/stream.ts";
 import { failures } from "./core/failures.ts";
 import type { NodeOptions } from "./core/options.ts";

@@ -5,10 +5,10 @@
  */
 
 import { err, hex, limits } from "../base/mod.ts";
-import type { Links } from "../peers/mod.ts";
-import { type Index, Raft } from "../raft/mod.ts";
+import type { Links } from "../consensus/peers/mod.ts";
+import { type Index, Raft } from "../consensus/raft/mod.ts";
 import { type DataDirectory, describeStorageError, type StorageError } from "../storage/mod.ts";
-import type { NodeStatus } from "../wire/mod.ts";
+import type { NodeStatus } from "../model/wire/mod.ts";
 import { FollowerAdmission } from "./admission/follower.ts";
 import { LeaderAdmission } from "./admission/leader.ts";
 import { Backups } from "./backups/backups.ts";

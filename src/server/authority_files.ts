@@ -4,7 +4,6 @@
  */
 
 import {
-  containsClusterCaName,
   DiskError,
   err,
   latin1Text,
@@ -14,14 +13,15 @@ import {
   type Result,
   utf8,
 } from "../base/mod.ts";
-import { CA_CERTIFICATE_FILE } from "../config/mod.ts";
+import { containsClusterCaName } from "../model/mod.ts";
+import { CA_CERTIFICATE_FILE } from "./config/mod.ts";
 import {
   type ClusterTrustStore,
   decodeTrustStore,
   encodeTrustStore,
   trustedCertificates,
   type WithRevision,
-} from "../service/mod.ts";
+} from "../api/service/mod.ts";
 import {
   describeStorageError,
   type DirectoryRefWithHash,

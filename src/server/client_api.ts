@@ -1,6 +1,6 @@
 /** The client side of a node: the service, its HTTP server, and the API for the program itself. */
 
-import { readPolicyFiles, ruleText, UPGRADE_RULE } from "../access/mod.ts";
+import { readPolicyFiles, ruleText, UPGRADE_RULE } from "../model/access/mod.ts";
 import {
   type HttpOptions,
   type HttpServer,
@@ -28,11 +28,11 @@ import {
   listenAddresses,
   listenHost,
   requiresClientAuthentication,
-} from "../config/mod.ts";
+} from "./config/mod.ts";
 import { ClusterTls, type ClusterTlsOptions, credentialsWhileLoading } from "./cluster_tls.ts";
 import type { KevaNodeOptions } from "./options.ts";
 import type { Node, StartError } from "../node/mod.ts";
-import { certificateSigner } from "../platform/mod.ts";
+import { certificateSigner } from "./platform/mod.ts";
 import {
   Authentication,
   EndingCredentials,
@@ -43,7 +43,7 @@ import {
   type OperatorToken,
   PolicyInForce,
   Service,
-} from "../service/mod.ts";
+} from "../api/service/mod.ts";
 import { hasCertificate, ServerCertificate, type TlsFiles } from "./server_certificate.ts";
 import { ClientPort, type ClientPortTls } from "./client_port.ts";
 

@@ -22,7 +22,7 @@ import {
   type Result,
   type TlsCredentials,
 } from "../base/mod.ts";
-import type { Config } from "../config/mod.ts";
+import type { Config } from "./config/mod.ts";
 import type { Replica } from "../node/mod.ts";
 import {
   type Authority,
@@ -35,7 +35,7 @@ import {
   type SigningPorts,
   trustedCertificates,
   type WithRevision,
-} from "../service/mod.ts";
+} from "../api/service/mod.ts";
 import { AuthorityFiles } from "./authority_files.ts";
 import { hasCertificate, type TlsFiles } from "./server_certificate.ts";
 

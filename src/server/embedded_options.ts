@@ -10,10 +10,10 @@ import {
   securityWarnings,
   tlsFiles,
   usesNodeKeys,
-} from "../config/mod.ts";
+} from "./config/mod.ts";
 import type { KevaNodeOptions } from "./options.ts";
-import { MemoryNetwork } from "../memory/mod.ts";
-import { realPorts } from "../platform/mod.ts";
+import { MemoryNetwork } from "./memory/mod.ts";
+import { realPorts } from "./platform/mod.ts";
 
 export type OpenOptions = {
   /** The data directory of the node. It is created if it does not exist. */

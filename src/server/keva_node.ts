@@ -2,7 +2,11 @@
 
 import manifest from "../../deno.json" with { type: "json" };
 import type { InProcessFetch } from "../api/mod.ts";
-import { openStore, recipientsProblem, type ScheduledBackupSettings } from "../backup/mod.ts";
+import {
+  openStore,
+  recipientsProblem,
+  type ScheduledBackupSettings,
+} from "../storage/backup/mod.ts";
 import { type Address, err, limits, type Log, ok, type Process, type Result } from "../base/mod.ts";
 import {
   bootstrapQuorum,
@@ -13,10 +17,10 @@ import {
   type NodeConfig,
   requiresClientAuthentication,
   tlsFiles,
-} from "../config/mod.ts";
+} from "./config/mod.ts";
 import { KevaClient, type MemberList } from "../client/mod.ts";
-import { privateKeyPem } from "../keys/mod.ts";
-import { age, ed25519, s3FetchAndEnvironment } from "../platform/mod.ts";
+import { privateKeyPem } from "../model/keys/mod.ts";
+import { age, ed25519, s3FetchAndEnvironment } from "./platform/mod.ts";
 import { embeddedOptions, type OpenOptions } from "./embedded_options.ts";
 import {
   type ClientApi,
@@ -26,7 +30,7 @@ import {
 } from "./client_api.ts";
 import { LoadProgress } from "./loading.ts";
 import { type Node, type NodeMember, type StartError, startNode } from "../node/mod.ts";
-import { groupKeysByNode, KeyRing, planUpgradeRule } from "../service/mod.ts";
+import { groupKeysByNode, KeyRing, planUpgradeRule } from "../api/service/mod.ts";
 import type { KevaNodeOptions } from "./options.ts";
 
 /** This many clients may always connect, however low the limit on open files is. */

@@ -7,7 +7,7 @@
 import type { LoadingServer } from "../api/mod.ts";
 import type { Clock, Log, Result, Timer } from "../base/mod.ts";
 import type { Node } from "../node/mod.ts";
-import type { Service } from "../service/mod.ts";
+import type { Service } from "../api/service/mod.ts";
 import type { StartupLoadProgress } from "../storage/mod.ts";
 
 /** Progress is shown only once this much data was read. Smaller starts are normally quick. */

@@ -1,10 +1,9 @@
 /**
- * Layer 5: a whole node.
+ * A whole node.
  *
  * Duty: starts and stops the replica, the service and its protocols together, from a configuration;
  * for `keva serve`, for a program that embeds a node, and for tests that need a cluster.
  * Invariants: none of its own; it joins the parts and decides nothing about data.
- * May import: every folder but cli.
  */
 
 export type { OpenOptions } from "./embedded_options.ts";

@@ -1,10 +1,10 @@
 /** What a node is started with. */
 
-import type { S3Environment } from "../backup/mod.ts";
+import type { S3Environment } from "../storage/backup/mod.ts";
 import type { CertificateSigner, Log, SecureNetwork, TlsNetwork } from "../base/mod.ts";
-import type { Config } from "../config/mod.ts";
+import type { Config } from "./config/mod.ts";
 import type { Ports } from "../node/mod.ts";
-import type { ReloadableNodeKeys } from "../service/mod.ts";
+import type { ReloadableNodeKeys } from "../api/service/mod.ts";
 import type { ReloadableTlsCredentials } from "./server_certificate.ts";
 
 export type KevaNodeOptions = {

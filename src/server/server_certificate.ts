@@ -10,7 +10,7 @@ import type {
   TlsCredentials,
   TlsNetwork,
 } from "../base/mod.ts";
-import { thresholds } from "../diagnosis/mod.ts";
+import { thresholds } from "../model/diagnosis/mod.ts";
 
 /** The credentials from files. All are optional, as the cluster's authority can replace them. */
 export type TlsFiles = Partial<TlsCredentials>;

@@ -4,8 +4,8 @@ import { type Connection, type Log, type Network, sleep } from "../base/mod.ts";
 import { KevaClient } from "../client/mod.ts";
 import { configFromText, configText, silentLog, withRealPort } from "./embedded_options.ts";
 import { KevaNode } from "./keva_node.ts";
-import { MemoryDisk, MemoryNetwork } from "../memory/mod.ts";
-import { realPorts } from "../platform/mod.ts";
+import { MemoryDisk, MemoryNetwork } from "./memory/mod.ts";
+import { realPorts } from "./platform/mod.ts";
 
 export type TestClusterOptions = {
   /** Absent: nothing is logged. */

@@ -1,5 +1,5 @@
 /**
- * Layer 2: the data directory of one node.
+ * The data directory of one node.
  *
  * Duty: the segmented write-ahead log and its recovery, snapshot files, identity and lock of a data
  * directory. `FORMAT.md` specifies every byte.
@@ -24,8 +24,6 @@
  * - W9 a write is reported as stored only if its segment was still at its path after the sync.
  * - W10 a value file is held while a checkpoint that needs it exists, or is being read. The
  *   exception is a directory with a marker file `incomplete-N` (`releaseValueFiles`).
- *
- * May import: base, values; from raft the types and their encodings (`raft/codec.ts`).
  */
 
 export type { DirectoryRefWithHash } from "./files/directory_ref.ts";

@@ -12,8 +12,8 @@ import type {
   RecoveredLog,
   SnapshotRef,
   Term,
-} from "../raft/mod.ts";
-import type { FileExtent, ValueSettings, ValueStore } from "../values/mod.ts";
+} from "../consensus/raft/mod.ts";
+import type { FileExtent, ValueSettings, ValueStore } from "../state/values/mod.ts";
 import type { Identity } from "./files/identity.ts";
 import type { RepairableFile } from "./files/repairable_file.ts";
 import type { StorageError } from "./format/errors.ts";

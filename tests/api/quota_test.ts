@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { MutationType, ValueEncoding, WRITE_INPUT } from "../../src/api/deno_kv/messages.ts";
 import { encodeMessage } from "../../src/api/protobuf/codec.ts";
 import { concat, latin1Text } from "../../src/base/mod.ts";
-import { setQuotasCommand } from "../../src/kv/mod.ts";
+import { setQuotasCommand } from "../../src/state/kv/mod.ts";
 import { bytes, etcdTest, frameOf } from "./etcd/support.ts";
 import { item } from "./support.ts";
 

@@ -12,7 +12,7 @@ import {
   utf8,
 } from "../../src/base/mod.ts";
 import { type HttpLimits, type HttpServer, serveHttp } from "../../src/api/mod.ts";
-import { nativeHash } from "../../src/platform/mod.ts";
+import { nativeHash } from "../../src/server/platform/mod.ts";
 import {
   Authentication,
   createAuthority,
@@ -21,7 +21,7 @@ import {
   type PolicyFilesLoader,
   PolicyInForce,
   Service,
-} from "../../src/service/mod.ts";
+} from "../../src/api/service/mod.ts";
 import { FakeReplica } from "../support/fake_replica.ts";
 import { fakeSigner } from "../support/fake_signer.ts";
 import { SeededRandom } from "../support/seeded_random.ts";

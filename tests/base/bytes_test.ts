@@ -17,7 +17,7 @@ import {
   printable,
   utf8,
 } from "../../src/base/mod.ts";
-import { nativeHash } from "../../src/platform/mod.ts";
+import { nativeHash } from "../../src/server/platform/mod.ts";
 import { fc } from "../support/property.ts";
 
 type Step = {

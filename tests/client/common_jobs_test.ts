@@ -8,7 +8,7 @@ import {
   KevaError,
   type TestCluster,
 } from "../../src/mod.ts";
-import { withCluster } from "../cli/machines.ts";
+import { withCluster } from "../apps/cli/machines.ts";
 import { until } from "../support/wait.ts";
 import { clientOf } from "./real_client.ts";
 

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { latin1Text } from "../../src/base/mod.ts";
-import { withCluster } from "../cli/machines.ts";
+import { withCluster } from "../apps/cli/machines.ts";
 import { expectedEntries, folderKeys, folderQueries } from "../support/folder_model.ts";
 import { fc } from "../support/property.ts";
 import { clientOf } from "./real_client.ts";

@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { limits } from "../../src/base/mod.ts";
 import type { ListOptions } from "../../src/mod.ts";
-import { withCluster } from "../cli/machines.ts";
+import { withCluster } from "../apps/cli/machines.ts";
 import { pause, until } from "../support/wait.ts";
 import { fakeCluster, problem } from "./fake_cluster.ts";
-import { LeaseKeeper, Stopwatch } from "../../src/client/kept_lease.ts";
+import { LeaseKeeper, Stopwatch } from "../../src/client/helpers/kept_lease.ts";
 import { KevaClient, type Lease } from "../../src/client/mod.ts";
 import { clientOf, silence, textOf } from "./real_client.ts";
 

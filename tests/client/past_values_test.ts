@@ -1,7 +1,7 @@
 /** The client's history and differences give text and JSON, as its lists do. */
 
 import assert from "node:assert/strict";
-import { withCluster } from "../cli/machines.ts";
+import { withCluster } from "../apps/cli/machines.ts";
 import { clientOf } from "./real_client.ts";
 
 Deno.test("past changes and differences give their keys and values as text", () =>

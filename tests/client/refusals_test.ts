@@ -1,7 +1,7 @@
 /** A refusal by the node reaches the program, also from work in the background. */
 
 import assert from "node:assert/strict";
-import { withCluster } from "../cli/machines.ts";
+import { withCluster } from "../apps/cli/machines.ts";
 import { until } from "../support/wait.ts";
 import { problem } from "./fake_cluster.ts";
 import { clientOf } from "./real_client.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { type Fetch, KevaClient, type Schema } from "../../src/mod.ts";
-import { withCluster } from "../cli/machines.ts";
+import { withCluster } from "../apps/cli/machines.ts";
 import { until } from "../support/wait.ts";
 import { done } from "./fake_cluster.ts";
 import { clientOf } from "./real_client.ts";

@@ -1,6 +1,6 @@
 /** The contract tests of the real Clock, Random and Hash. */
 
-import { nativeHash, systemClock, systemRandom } from "../../src/platform/mod.ts";
+import { nativeHash, systemClock, systemRandom } from "../../src/server/platform/mod.ts";
 import { clockSuite, type ClockUnderTest } from "./clock_suite.ts";
 import { hashSuite } from "./hash_suite.ts";
 import { randomSuite } from "./random_suite.ts";

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { connect, type Socket } from "node:net";
 import * as nodeTls from "node:tls";
 import type { Address, Connection, Listener } from "../../src/base/mod.ts";
-import { privateKeyPem } from "../../src/keys/mod.ts";
-import { ed25519, network, secureNetwork, tlsNetwork } from "../../src/platform/mod.ts";
+import { privateKeyPem } from "../../src/model/keys/mod.ts";
+import { ed25519, network, secureNetwork, tlsNetwork } from "../../src/server/platform/mod.ts";
 import { Authority, LOCAL_NAMES } from "../support/certificates.ts";
 
 const LOCAL: Address = { host: "127.0.0.1", port: 0 };

@@ -9,7 +9,7 @@ import {
   TimeLimitedFiles,
 } from "../../src/base/mod.ts";
 import { Stopwatch } from "../support/processor.ts";
-import { systemClock } from "../../src/platform/mod.ts";
+import { systemClock } from "../../src/server/platform/mod.ts";
 import { appendOnlyFile, BulkWriter } from "../../src/storage/files/bulk_writer.ts";
 
 /** A disk and an empty folder on it. */

@@ -4,8 +4,8 @@
 
 import assert from "node:assert/strict";
 import { DiskError } from "../../src/base/mod.ts";
-import { MemoryDisk } from "../../src/memory/mod.ts";
-import { nativeDisk, systemClock } from "../../src/platform/mod.ts";
+import { MemoryDisk } from "../../src/server/memory/mod.ts";
+import { nativeDisk, systemClock } from "../../src/server/platform/mod.ts";
 import { MOUNTS, withTmpfs } from "../e2e/support/tmpfs.ts";
 import { LINUX, ROOT_USER, testWith } from "../support/needs.ts";
 import { until } from "../support/wait.ts";

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { hex } from "../../src/base/mod.ts";
-import { privateKeyPem } from "../../src/keys/mod.ts";
-import { ed25519 } from "../../src/platform/mod.ts";
+import { privateKeyPem } from "../../src/model/keys/mod.ts";
+import { ed25519 } from "../../src/server/platform/mod.ts";
 
 const VECTORS = [
   [

@@ -1,7 +1,7 @@
 /** The contract tests of the real Network and of the one in memory. */
 
-import { MemoryNetwork } from "../../src/memory/mod.ts";
-import { network, systemClock } from "../../src/platform/mod.ts";
+import { MemoryNetwork } from "../../src/server/memory/mod.ts";
+import { network, systemClock } from "../../src/server/platform/mod.ts";
 import { networkSuite } from "./network_suite.ts";
 
 networkSuite("network", () => ({

@@ -16,11 +16,14 @@ import {
   type SecureListener,
   utf8,
 } from "../../src/base/mod.ts";
-import { privateKeyPem } from "../../src/keys/mod.ts";
-import { ed25519, network, secureNetwork } from "../../src/platform/mod.ts";
-import { createNodeKeyCertificate, importSigningKey } from "../../src/platform/tls/certificate.ts";
-import { signWith } from "../../src/platform/ed25519.ts";
-import { handshakeMessageToSign } from "../../src/platform/tls/tls_endpoint.ts";
+import { privateKeyPem } from "../../src/model/keys/mod.ts";
+import { ed25519, network, secureNetwork } from "../../src/server/platform/mod.ts";
+import {
+  createNodeKeyCertificate,
+  importSigningKey,
+} from "../../src/server/platform/tls/certificate.ts";
+import { signWith } from "../../src/server/platform/ed25519.ts";
+import { handshakeMessageToSign } from "../../src/server/platform/tls/tls_endpoint.ts";
 import { Authority } from "../support/certificates.ts";
 import { Stopwatch } from "../support/processor.ts";
 import { pause, until } from "../support/wait.ts";
@@ -252,7 +255,7 @@ Deno.test("secureNetwork takes no certificate of a public authority for that of 
   await Deno.writeTextFile(trusted, authority.certificate);
   const address = JSON.stringify({ ...LOCAL, port: impostor.addr.port });
   const program = `import { secureNetwork } from "${
-    import.meta.resolve("../../src/platform/mod.ts")
+    import.meta.resolve("../../src/server/platform/mod.ts")
   }";
     await secureNetwork.as(${
     JSON.stringify(b.pem)

@@ -17,10 +17,10 @@ import {
   type TlsListener,
   utf8,
 } from "../../src/base/mod.ts";
-import { tlsNetwork } from "../../src/platform/mod.ts";
-import { SocketConnection } from "../../src/platform/net/socket_connection.ts";
-import { makeSocketSafeToDestroy } from "../../src/platform/workarounds/sockets.ts";
-import { TcpConnection, withNetworkErrors } from "../../src/platform/net/network.ts";
+import { tlsNetwork } from "../../src/server/platform/mod.ts";
+import { SocketConnection } from "../../src/server/platform/net/socket_connection.ts";
+import { makeSocketSafeToDestroy } from "../../src/server/platform/workarounds/sockets.ts";
+import { TcpConnection, withNetworkErrors } from "../../src/server/platform/net/network.ts";
 import {
   asVersion1,
   Authority,

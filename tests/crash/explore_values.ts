@@ -6,11 +6,11 @@
  */
 
 import assert from "node:assert/strict";
-import { CHECKPOINT_FORMAT_LEVEL } from "../../src/base/mod.ts";
-import { cleanFile, finish, historySource, raiseLevelCommand } from "../../src/kv/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL } from "../../src/model/mod.ts";
+import { cleanFile, finish, historySource, raiseLevelCommand } from "../../src/state/kv/mod.ts";
 import { snapshotName } from "../../src/storage/format/snapshot_file.ts";
-import { EveryRevision, ValueCommands } from "../kv/every_revision.ts";
-import { blocksOf } from "../kv/twins.ts";
+import { EveryRevision, ValueCommands } from "../state/kv/every_revision.ts";
+import { blocksOf } from "../state/kv/twins.ts";
 import { StoredState } from "../storage/stored_state.ts";
 import { value } from "../storage/support.ts";
 import { SeededRandom } from "../support/seeded_random.ts";

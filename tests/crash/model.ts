@@ -3,7 +3,13 @@
  * a part of a write, and the log is valid after each part.
  */
 
-import type { Entry, HardState, LogWrite, Position, RecoveredLog } from "../../src/raft/mod.ts";
+import type {
+  Entry,
+  HardState,
+  LogWrite,
+  Position,
+  RecoveredLog,
+} from "../../src/consensus/raft/mod.ts";
 import { logWriteToRecords } from "../../src/storage/format/records.ts";
 
 type State = { hard: HardState; snapshotRef: Position; entries: readonly Entry[] };

@@ -4,8 +4,9 @@
  * restarts.
  */
 
-import { err, LEVELS, ok, type Result } from "../../src/base/mod.ts";
-import type { Entry, LogWrite, Position, SnapshotRef } from "../../src/raft/mod.ts";
+import { err, ok, type Result } from "../../src/base/mod.ts";
+import { LEVELS } from "../../src/model/mod.ts";
+import type { Entry, LogWrite, Position, SnapshotRef } from "../../src/consensus/raft/mod.ts";
 import { type DataDirectory, openDataDirectory } from "../../src/storage/mod.ts";
 import {
   BOOTSTRAP,

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { type Connection, latin1Text, limits } from "../../src/base/mod.ts";
-import { run } from "../../src/cli/mod.ts";
-import { realPorts, tlsDialer } from "../../src/platform/mod.ts";
-import { type Transcript, type World, world } from "../cli/fake_context.ts";
+import { run } from "../../src/apps/cli/mod.ts";
+import { realPorts, tlsDialer } from "../../src/server/platform/mod.ts";
+import { type Transcript, type World, world } from "../apps/cli/fake_context.ts";
 import { Authority, LOCAL_NAMES } from "../support/certificates.ts";
 import { ETCD, ETCDCTL, ETCDUTL, ETCDUTL_PROGRAM, testWith } from "../support/needs.ts";
 import { freePort } from "../support/ports.ts";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { parse, parseAllDocuments } from "yaml";
 import manifest from "../../package.json" with { type: "json" };
-import { settings } from "../../src/config/schema.ts";
+import { settings } from "../../src/server/config/schema.ts";
 import { renderManifest } from "../../tools/manifest.ts";
 import { ROOT } from "../../tools/paths.ts";
 import { HELM, testWith } from "../support/needs.ts";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { bundleClient } from "../../tools/bundle.ts";
 import { ROOT } from "../../tools/paths.ts";
-import { withSite } from "../cli/secure_site.ts";
+import { withSite } from "../apps/cli/secure_site.ts";
 import { codeOf } from "../embedding/support.ts";
 import { areMet } from "../support/needs.ts";
 import { RUNTIMES } from "../support/runtimes.ts";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { connect } from "../../src/client/mod.ts";
 import { ROOT } from "../../tools/paths.ts";
-import { withSite } from "../cli/secure_site.ts";
+import { withSite } from "../apps/cli/secure_site.ts";
 import { codeOf } from "../embedding/support.ts";
 import { until } from "../support/wait.ts";
 import { output } from "./support/process.ts";

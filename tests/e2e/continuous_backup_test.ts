@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { KevaClient } from "../../src/client/mod.ts";
-import type { ContinuousBackupStatus } from "../../src/wire/mod.ts";
+import type { ContinuousBackupStatus } from "../../src/model/wire/mod.ts";
 import { program } from "../support/needs.ts";
 import { freePort } from "../support/ports.ts";
 import { Route, TcpProxy } from "../support/tcp_proxy.ts";

@@ -1,7 +1,7 @@
 /** Runs the commands, variables and probes of the recipes in `deploy`, as docs/containers.md says. */
 
 import assert from "node:assert/strict";
-import type { MemberList } from "../../src/wire/mod.ts";
+import type { MemberList } from "../../src/model/wire/mod.ts";
 import { CURL, testWith } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
 import { CLIENT, type Container, ENGINE, Engine } from "./deploy/engine.ts";

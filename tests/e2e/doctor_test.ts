@@ -1,7 +1,7 @@
 /** `keva doctor` names problems that are prepared on real processes, and none where there is none. */
 
 import assert from "node:assert/strict";
-import type { Finding, FindingKind } from "../../src/diagnosis/mod.ts";
+import type { Finding, FindingKind } from "../../src/model/diagnosis/mod.ts";
 import { LOCAL_NAMES } from "../support/certificates.ts";
 import { OWN_MOUNTS, sampleControlGroup } from "../support/control_group.ts";
 import { machineNeed, program, succeeds, testWith } from "../support/needs.ts";

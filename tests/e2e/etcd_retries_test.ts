@@ -6,9 +6,9 @@
 import assert from "node:assert/strict";
 import { type HttpOptions, type HttpServer, serveHttp } from "../../src/api/mod.ts";
 import { serveWhileLoading } from "../../src/api/server/loading.ts";
-import { LEVELS } from "../../src/base/mod.ts";
-import { network, systemClock } from "../../src/platform/mod.ts";
-import { Service } from "../../src/service/mod.ts";
+import { LEVELS } from "../../src/model/mod.ts";
+import { network, systemClock } from "../../src/server/platform/mod.ts";
+import { Service } from "../../src/api/service/mod.ts";
 import { ROOT } from "../../tools/paths.ts";
 import { FakeReplica } from "../support/fake_replica.ts";
 import { MemoryLog } from "../support/memory_log.ts";

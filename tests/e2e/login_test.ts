@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import {
   loginInvitationText,
   parseLoginInvitation,
-} from "../../src/cli/connect/login_invitation.ts";
-import { nativeHash } from "../../src/platform/mod.ts";
+} from "../../src/apps/cli/connect/login_invitation.ts";
+import { nativeHash } from "../../src/server/platform/mod.ts";
 import { ROOT } from "../../tools/paths.ts";
 import { CURL, ETCDCTL } from "../support/needs.ts";
 import { valueOf } from "../support/value_of.ts";

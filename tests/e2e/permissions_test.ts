@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import { connect } from "node:http2";
 import type { KevaClient } from "../../src/client/mod.ts";
-import { type Site, withSite } from "../cli/secure_site.ts";
+import { type Site, withSite } from "../apps/cli/secure_site.ts";
 import { PATIENCE_MS } from "../support/wait.ts";
 import { commandRows } from "./permissions/command_rows.ts";
 import { DENO_KEY, endpointRows } from "./permissions/endpoint_rows.ts";

@@ -7,7 +7,7 @@ import { createServer, type Server } from "node:http";
 import manifest from "../../package.json" with { type: "json" };
 import { ROOT } from "../../tools/paths.ts";
 import { writeNpmPackages } from "../../tools/release/npm_packages.ts";
-import { withSite } from "../cli/secure_site.ts";
+import { withSite } from "../apps/cli/secure_site.ts";
 import { LINUX, NPM_REGISTRY, testWith } from "../support/needs.ts";
 import { freePort } from "../support/ports.ts";
 import { installed, RUNTIMES, TOOLS } from "../support/runtimes.ts";

@@ -1,9 +1,9 @@
 /** Backups in a real S3 server, and stores that are reached while a signal arrives. */
 
 import assert from "node:assert/strict";
-import { openStore } from "../../src/backup/mod.ts";
-import { nativeDisk, nativeHash, systemClock } from "../../src/platform/mod.ts";
-import { content, MIB, summary } from "../backup/places.ts";
+import { openStore } from "../../src/storage/backup/mod.ts";
+import { nativeDisk, nativeHash, systemClock } from "../../src/server/platform/mod.ts";
+import { content, MIB, summary } from "../storage/backup/places.ts";
 import { program, testWith } from "../support/needs.ts";
 import { ObjectStore } from "../support/object_store.ts";
 import { until } from "../support/wait.ts";

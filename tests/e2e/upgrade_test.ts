@@ -4,7 +4,7 @@
  */
 
 import assert from "node:assert/strict";
-import { LEVELS } from "../../src/base/mod.ts";
+import { LEVELS } from "../../src/model/mod.ts";
 import { KevaClient } from "../../src/client/mod.ts";
 import { ROOT } from "../../tools/paths.ts";
 import { PATIENCE_MS, until } from "../support/wait.ts";
@@ -156,7 +156,7 @@ clusterTest(
   { nodes: 1 },
   async ({ cluster }) => {
     const next = `${cluster.directory}/next`;
-    const source = `(await import("${ROOT}/src/base/levels.ts")).LEVELS.max++;
+    const source = `(await import("${ROOT}/src/model/levels.ts")).LEVELS.max++;
     await import("${ROOT}/main.ts");`;
     Deno.writeTextFileSync(`${next}.js`, source);
     const run = `exec "${Deno.execPath()}" run -A -c "${ROOT}/deno.json" "${next}.js" "$@"`;

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { connect } from "node:http2";
 import { KevaClient, KevaNode } from "../../src/mod.ts";
-import { realPorts } from "../../src/platform/mod.ts";
+import { realPorts } from "../../src/server/platform/mod.ts";
 import { configFromText, silentLog } from "../../src/server/embedded_options.ts";
 import { freePort, freePorts } from "../support/ports.ts";
 import { valueOf } from "../support/value_of.ts";

@@ -5,6 +5,7 @@
  */
 
 import assert from "node:assert/strict";
+import { folderOf } from "../../tools/module_graph.ts";
 import { ROOT } from "../../tools/paths.ts";
 import { testFilesUnder } from "../../tools/test_files.ts";
 import { program, testWith } from "../support/needs.ts";
@@ -22,10 +23,10 @@ for (const { age, deno, install } of [OLDEST_DENO, NEWEST_DENO]) {
   // All tests run on the pinned version anyway.
   if (await run(deno, ["-V"]).catch(() => "") === `deno ${Deno.version.deno}\n`) continue;
   const needs = [program(`the ${age} Deno: ${install}`, deno, "--version")];
-  for (const folder of ["contract", "platform", "server", "client", "embedding"]) {
+  for (const folder of ["contract", "server/platform", "server", "client", "embedding"]) {
     testWith(`tests/${folder} passes on the ${age} Deno`, needs, async () => {
       const files = testFilesUnder(`tests/${folder}`).filter((one) =>
-        !import.meta.url.endsWith(one)
+        folderOf(one.replace("tests", "src")) === folder && !import.meta.url.endsWith(one)
       );
       await run(deno, ["test", "-A", "--no-check", ...files]);
     });

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { limits } from "../../src/base/mod.ts";
-import { thresholds } from "../../src/diagnosis/mod.ts";
+import { thresholds } from "../../src/model/diagnosis/mod.ts";
 import { output } from "../e2e/support/process.ts";
 import { PROMTOOL, testWith } from "../support/needs.ts";
 import { MONITORING, RULES } from "./files.ts";

@@ -1,5 +1,6 @@
 /** Measures the coverage of lines and branches in the most critical folders, and lists missed lines. */
 
+import { folderOf } from "../../tools/module_graph.ts";
 import { ROOT } from "../../tools/paths.ts";
 
 export type Share = { found: number; hit: number };
@@ -7,27 +8,30 @@ export type FolderCoverage = {
   readonly folder: string;
   readonly lines: Share;
   readonly branches: Share;
-  /** For example `src/raft/core.ts:12`. */
+  /** For example `src/consensus/raft/core.ts:12`. */
   readonly missed: string[];
 };
 
 export const FOLDERS = [
-  "raft",
-  "kv",
+  "consensus/raft",
+  "state/kv",
   "storage",
-  "values",
-  "peers",
+  "state/values",
+  "consensus/peers",
   "node",
-  "backup",
-  "service",
+  "storage/backup",
+  "api/service",
   "api",
 ] as const;
 const TESTS = [
-  ...FOLDERS,
-  "setup",
+  "consensus",
+  "state",
+  "storage",
+  "node",
+  "api",
   "server",
   "client",
-  "cli",
+  "apps/cli",
   "fuzz",
   "crash",
   "sim/fixed_seeds_test.ts",
@@ -66,7 +70,7 @@ export function coverageOf(folder: string, lcov: string): FolderCoverage {
   for (const line of lcov.split("\n")) {
     const [kind, rest = ""] = [line.slice(0, line.indexOf(":")), line.slice(line.indexOf(":") + 1)];
     if (kind === "SF") file = rest.slice(rest.indexOf("/src/") + 1);
-    if (!file.startsWith(`src/${folder}/`)) continue;
+    if (folderOf(file) !== folder) continue;
     const parts = rest.split(",");
     if (kind === "DA") {
       count(lines, parts[1]);

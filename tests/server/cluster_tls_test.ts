@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { DiskError, type TlsCredentials, utf8 } from "../../src/base/mod.ts";
-import { MemoryDisk } from "../../src/memory/mod.ts";
-import { nativeHash } from "../../src/platform/mod.ts";
+import { MemoryDisk } from "../../src/server/memory/mod.ts";
+import { nativeHash } from "../../src/server/platform/mod.ts";
 import { ClusterTls } from "../../src/server/cluster_tls.ts";
 import { configFromText } from "../../src/server/embedded_options.ts";
-import { EndingCredentials, nobody, Service } from "../../src/service/mod.ts";
+import { EndingCredentials, nobody, Service } from "../../src/api/service/mod.ts";
 import { FakeReplica } from "../support/fake_replica.ts";
 import { type FakeCertificate, fakeCertificatesIn, fakeSigner } from "../support/fake_signer.ts";
 import { MemoryLog } from "../support/memory_log.ts";

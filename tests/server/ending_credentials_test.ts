@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { connect } from "node:tls";
 import { serveHttp } from "../../src/api/mod.ts";
-import { realPorts } from "../../src/platform/mod.ts";
+import { realPorts } from "../../src/server/platform/mod.ts";
 import { ClientPort } from "../../src/server/client_port.ts";
-import { Authentication, GuardedAccess, Service } from "../../src/service/mod.ts";
+import { Authentication, GuardedAccess, Service } from "../../src/api/service/mod.ts";
 import { Client, request } from "../api/support.ts";
 import { authOptions } from "../support/auth_options.ts";
 import { Authority, LOCAL_NAMES } from "../support/certificates.ts";

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { connect } from "node:http2";
 import { once } from "node:events";
 import { KevaNode } from "../../src/mod.ts";
-import { realPorts } from "../../src/platform/mod.ts";
+import { realPorts } from "../../src/server/platform/mod.ts";
 import { configFromText, silentLog } from "../../src/server/embedded_options.ts";
 import { LoadProgress } from "../../src/server/loading.ts";
 import { MemoryLog } from "../support/memory_log.ts";

@@ -1,14 +1,14 @@
 /** A node that returns does not know the tokens, users and rules that were made while it was away. */
 
 import assert from "node:assert/strict";
-import { parsePolicy } from "../../src/access/mod.ts";
+import { parsePolicy } from "../../src/model/access/mod.ts";
 import {
   Authentication,
   GuardedAccess,
   nobody,
   PolicyInForce,
   Service,
-} from "../../src/service/mod.ts";
+} from "../../src/api/service/mod.ts";
 import { authOptions } from "../support/auth_options.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
 import { valueOf } from "../support/value_of.ts";

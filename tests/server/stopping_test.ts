@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { KevaNode } from "../../src/mod.ts";
-import { realPorts } from "../../src/platform/mod.ts";
+import { realPorts } from "../../src/server/platform/mod.ts";
 import { configFromText, configText, silentLog } from "../../src/server/embedded_options.ts";
 import { freePorts } from "../support/ports.ts";
 import { valueOf } from "../support/value_of.ts";

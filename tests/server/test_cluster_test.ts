@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { MemoryDisk } from "../../src/memory/mod.ts";
-import { systemClock } from "../../src/platform/mod.ts";
-import { on, withCluster } from "../cli/machines.ts";
+import { MemoryDisk } from "../../src/server/memory/mod.ts";
+import { systemClock } from "../../src/server/platform/mod.ts";
+import { on, withCluster } from "../apps/cli/machines.ts";
 import { until } from "../support/wait.ts";
 
 Deno.test("a test cluster starts no timer that could outlive the test", async () => {

@@ -2,7 +2,7 @@
 
 import type { Clock, Result } from "../../src/base/mod.ts";
 import type { Node } from "../../src/node/mod.ts";
-import { Service, type ServiceError } from "../../src/service/mod.ts";
+import { Service, type ServiceError } from "../../src/api/service/mod.ts";
 import type { SeededRandom } from "../support/seeded_random.ts";
 import type { SimCluster } from "../support/sim_cluster.ts";
 import { anyOf } from "./actor.ts";

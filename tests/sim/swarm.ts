@@ -3,7 +3,8 @@
  * leaves many of them out, because a permanent fault can hide errors that need its absence.
  */
 
-import { LEVELS, type limits } from "../../src/base/mod.ts";
+import type { limits } from "../../src/base/mod.ts";
+import { LEVELS } from "../../src/model/mod.ts";
 import { SeededRandom } from "../support/seeded_random.ts";
 import { LARGE_MACHINE } from "../support/sim_host.ts";
 

@@ -1,8 +1,9 @@
 /** A data directory with two checkpoints, which together have every kind of block that they add. */
 
-import { CHECKPOINT_FORMAT_LEVEL, utf8 } from "../../src/base/mod.ts";
-import { type Command, type Mutation, raiseLevelCommand } from "../../src/kv/mod.ts";
-import { EveryRevision } from "../kv/every_revision.ts";
+import { utf8 } from "../../src/base/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL } from "../../src/model/mod.ts";
+import { type Command, type Mutation, raiseLevelCommand } from "../../src/state/kv/mod.ts";
+import { EveryRevision } from "../state/kv/every_revision.ts";
 import { SimDisk } from "../support/sim_disk.ts";
 import { withLimits } from "../support/with_limits.ts";
 import { StoredState } from "./stored_state.ts";

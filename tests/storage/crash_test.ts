@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../src/base/mod.ts";
-import type { Entry, HardState, LogWrite, RecoveredLog } from "../../src/raft/mod.ts";
+import type { Entry, HardState, LogWrite, RecoveredLog } from "../../src/consensus/raft/mod.ts";
 import { openDataDirectory } from "../../src/storage/mod.ts";
 import { type CrashMode, SimDisk } from "../support/sim_disk.ts";
 import {

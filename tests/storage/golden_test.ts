@@ -5,7 +5,8 @@
  */
 
 import assert from "node:assert/strict";
-import { CHECKPOINT_FORMAT_LEVEL, hex, LEVELS, utf8 } from "../../src/base/mod.ts";
+import { hex, utf8 } from "../../src/base/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL, LEVELS } from "../../src/model/mod.ts";
 import { inspectDirectory } from "../../src/storage/mod.ts";
 import { UPDATE } from "../support/golden.ts";
 import { SimDisk } from "../support/sim_disk.ts";

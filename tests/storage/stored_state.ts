@@ -2,19 +2,19 @@
 
 import assert from "node:assert/strict";
 import { type Disk, err, ok, type Result } from "../../src/base/mod.ts";
-import { formatLevelSetByCommand, type KvState, type Outcome } from "../../src/kv/mod.ts";
+import { formatLevelSetByCommand, type KvState, type Outcome } from "../../src/state/kv/mod.ts";
 import { loadSnapshot } from "../../src/node/core/load_snapshot.ts";
 import type { NodeOptions } from "../../src/node/core/options.ts";
 import { writeIncrement } from "../../src/node/snapshots/increments.ts";
 import { Snapshotter } from "../../src/node/snapshots/snapshotter.ts";
 import { StateLoader } from "../../src/node/startup/state_loader.ts";
-import type { LogWrite, SnapshotRef } from "../../src/raft/mod.ts";
+import type { LogWrite, SnapshotRef } from "../../src/consensus/raft/mod.ts";
 import {
   type DataDirectory,
   describeStorageError,
   openDataDirectory,
 } from "../../src/storage/mod.ts";
-import type { ValueSettings } from "../../src/values/mod.ts";
+import type { ValueSettings } from "../../src/state/values/mod.ts";
 import { MemoryLog } from "../support/memory_log.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
 import {

@@ -2,8 +2,14 @@
 
 import assert from "node:assert/strict";
 import { type Disk, type Result, utf8 } from "../../src/base/mod.ts";
-import { nativeHash } from "../../src/platform/mod.ts";
-import type { Entry, HardState, LogWrite, Membership, SnapshotRef } from "../../src/raft/mod.ts";
+import { nativeHash } from "../../src/server/platform/mod.ts";
+import type {
+  Entry,
+  HardState,
+  LogWrite,
+  Membership,
+  SnapshotRef,
+} from "../../src/consensus/raft/mod.ts";
 import {
   type DataDirectory,
   openDataDirectory,

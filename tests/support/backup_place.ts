@@ -14,11 +14,11 @@ import {
   unpackBackup,
   type Verification,
   verifyCluster,
-} from "../../src/backup/mod.ts";
+} from "../../src/storage/backup/mod.ts";
 import { type Disk, err, latin1Bytes, ok, type Result } from "../../src/base/mod.ts";
-import { imageBlocks, type KvState, SnapshotLoader } from "../../src/kv/mod.ts";
-import { MemoryDisk } from "../../src/memory/mod.ts";
-import { gunzip, nativeHash, systemClock } from "../../src/platform/mod.ts";
+import { imageBlocks, type KvState, SnapshotLoader } from "../../src/state/kv/mod.ts";
+import { MemoryDisk } from "../../src/server/memory/mod.ts";
+import { gunzip, nativeHash, systemClock } from "../../src/server/platform/mod.ts";
 import { BACKUPS } from "./sim_cluster.ts";
 import { valueOf } from "./value_of.ts";
 

@@ -2,7 +2,7 @@
 
 import { Histogram, type HistogramSnapshot } from "../../src/base/mod.ts";
 import type { NodeMetrics } from "../../src/node/mod.ts";
-import type { NodeStatus } from "../../src/wire/mod.ts";
+import type { NodeStatus } from "../../src/model/wire/mod.ts";
 
 export function fakeMetrics(status: NodeStatus): NodeMetrics {
   return {

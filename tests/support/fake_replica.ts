@@ -9,7 +9,7 @@ import {
   type Mutation,
   type Outcome,
   raiseLevelCommand,
-} from "../../src/kv/mod.ts";
+} from "../../src/state/kv/mod.ts";
 import type {
   Backup,
   ClusterStatus,
@@ -18,9 +18,9 @@ import type {
   NodeMetrics,
   Replica,
 } from "../../src/node/mod.ts";
-import { nativeHash } from "../../src/platform/mod.ts";
+import { nativeHash } from "../../src/server/platform/mod.ts";
 import { snapshotFrames } from "../../src/storage/mod.ts";
-import type { MemberList, NodeStatus } from "../../src/wire/mod.ts";
+import type { MemberList, NodeStatus } from "../../src/model/wire/mod.ts";
 import { fakeMetrics } from "./fake_metrics.ts";
 import { applyTo } from "./state.ts";
 

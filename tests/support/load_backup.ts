@@ -5,9 +5,9 @@ import {
   checkHeadRevisionMatchesData,
   type LoadOptions,
   readBackup,
-} from "../../src/backup/format/file.ts";
+} from "../../src/storage/backup/format/file.ts";
 import { err, ok, type Result } from "../../src/base/mod.ts";
-import { type KvState, loadSnapshotData } from "../../src/kv/mod.ts";
+import { type KvState, loadSnapshotData } from "../../src/state/kv/mod.ts";
 import type { BackupReader, BackupSource } from "../../src/storage/mod.ts";
 
 export type LoadedBackup = {

@@ -1,6 +1,6 @@
 /** A mistake in the memory of one node, which makes its state differ from that of the others. */
 
-import { decodeCommand, type Outcome } from "../../src/kv/mod.ts";
+import { decodeCommand, type Outcome } from "../../src/state/kv/mod.ts";
 import type { Node } from "../../src/node/mod.ts";
 
 /** The next command that changes a record is not applied on `node`. */

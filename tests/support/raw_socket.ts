@@ -4,7 +4,7 @@ import { connect, type Socket } from "node:net";
 import { Duplex } from "node:stream";
 import * as tls from "node:tls";
 import { type Address, concat } from "../../src/base/mod.ts";
-import { makeSocketSafeToDestroy } from "../../src/platform/workarounds/sockets.ts";
+import { makeSocketSafeToDestroy } from "../../src/server/platform/workarounds/sockets.ts";
 
 /** Of longer answers only the beginning is kept. */
 const KEPT_BYTES_MAX = 64 * 1024;

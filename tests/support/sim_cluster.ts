@@ -6,7 +6,6 @@
 import {
   assert,
   type Hash,
-  LEVELS,
   type Log,
   type Network,
   type NodeLocation,
@@ -14,9 +13,14 @@ import {
   type Result,
   utf8,
 } from "../../src/base/mod.ts";
-import { openStore, type Recipients, type ScheduledBackupSettings } from "../../src/backup/mod.ts";
-import type { Outcome } from "../../src/kv/mod.ts";
-import { parseInvitation } from "../../src/members/mod.ts";
+import { LEVELS } from "../../src/model/mod.ts";
+import {
+  openStore,
+  type Recipients,
+  type ScheduledBackupSettings,
+} from "../../src/storage/backup/mod.ts";
+import type { Outcome } from "../../src/state/kv/mod.ts";
+import { parseInvitation } from "../../src/consensus/members/mod.ts";
 import type { Seed } from "../../src/node/core/options.ts";
 import {
   type Failure,
@@ -24,12 +28,12 @@ import {
   type NodeMember,
   startNode,
 } from "../../src/node/mod.ts";
-import { planUpgradeRule } from "../../src/service/mod.ts";
+import { planUpgradeRule } from "../../src/api/service/mod.ts";
 import { Node } from "../../src/node/node.ts";
 import type { Parts } from "../../src/node/parts.ts";
-import type { KeysByNode } from "../../src/peers/mod.ts";
-import { nativeHash } from "../../src/platform/mod.ts";
-import { joinCluster } from "../../src/setup/mod.ts";
+import type { KeysByNode } from "../../src/consensus/peers/mod.ts";
+import { nativeHash } from "../../src/server/platform/mod.ts";
+import { joinCluster } from "../../src/server/setup/mod.ts";
 import { SeededRandom } from "./seeded_random.ts";
 import { type CrashMode, SimDisk } from "./sim_disk.ts";
 import { type Machine, SimHost } from "./sim_host.ts";

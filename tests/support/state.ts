@@ -12,11 +12,11 @@ import {
   type Outcome,
   type SnapshotData,
   withValue,
-} from "../../src/kv/mod.ts";
-import { imagePartsOf, writeImagePart } from "../../src/kv/snapshot/image.ts";
-import { nativeHash } from "../../src/platform/mod.ts";
-import { valueFileName } from "../../src/values/file.ts";
-import type { Place, ValueStore } from "../../src/values/mod.ts";
+} from "../../src/state/kv/mod.ts";
+import { imagePartsOf, writeImagePart } from "../../src/state/kv/snapshot/image.ts";
+import { nativeHash } from "../../src/server/platform/mod.ts";
+import { valueFileName } from "../../src/state/values/file.ts";
+import type { Place, ValueStore } from "../../src/state/values/mod.ts";
 
 type State = Pick<KvState, "values" | "find" | "range">;
 

@@ -1,8 +1,8 @@
 /** Backups of simulated nodes, and restores from them. */
 
 import assert from "node:assert/strict";
-import { nativeHash } from "../../src/platform/mod.ts";
-import { type RestoredNode, restoreNode } from "../../src/setup/mod.ts";
+import { nativeHash } from "../../src/server/platform/mod.ts";
+import { type RestoredNode, restoreNode } from "../../src/server/setup/mod.ts";
 import { loadBackup, type LoadedBackup } from "./load_backup.ts";
 import { SeededRandom } from "./seeded_random.ts";
 import type { SimCluster } from "./sim_cluster.ts";

@@ -7,7 +7,7 @@ import { ROOT } from "../../tools/paths.ts";
 /** Each 20 KB take about a millisecond. */
 const CODE_BYTES_MAX = 380_000;
 const NODE_MODULES = ["node:buffer", "node:events", "node:os", "node:path", "node:timers"];
-const SOURCES_OF_NODES = /^src\/(node|kv|values|api|server|config\/schema)\b/;
+const SOURCES_OF_NODES = /^src\/(node\/|state\/|api\/|server\/(\w+\.ts|config\/schema))/;
 
 const STATIC_IMPORT = /(?:from|import) ?"(?:\.\/|(?=node:))([^"]+)"/g;
 /** Deno reads these files before it runs any of them. */

@@ -45,7 +45,7 @@ Deno.test("docs/metrics.md has every metric that the source or a page names", ()
 });
 
 Deno.test("docs/operations.md has every kind of finding of the doctor", () => {
-  const [union = ""] = found(read("src/diagnosis/types.ts"), /type FindingKind =([^;]+);/g);
+  const [union = ""] = found(read("src/model/diagnosis/types.ts"), /type FindingKind =([^;]+);/g);
   const kinds = found(union, /"(\w+)"/g);
   assert.ok(kinds.length > 0);
   assert.deepEqual(kinds.filter((kind) => !read("docs/operations.md").includes(`\`${kind}\``)), []);

@@ -68,8 +68,12 @@ Deno.test("every file of src can be reached from an entry point", () => {
 Deno.test("every folder of src is in the table and has a mod.ts", () => {
   const folders = new Set(sources.map(folderOf).filter((folder) => folder !== undefined));
   assert.deepEqual([...folders].sort(), LAYERS.map(({ folder }) => folder).sort());
-  folders.delete("ui"); // Nothing imports the page.
+  folders.delete("apps/ui"); // Nothing imports the page.
   for (const folder of folders) assert.ok(sources.includes(`src/${folder}/mod.ts`), folder);
+});
+
+Deno.test("src has at most ten folders", () => {
+  assert.ok(new Set(LAYERS.map(({ folder }) => folder.split("/")[0])).size <= 10);
 });
 
 Deno.test("the table is ordered from the bottom up", () => {
@@ -82,29 +86,29 @@ Deno.test("the table is ordered from the bottom up", () => {
 
 Deno.test("importFaults() accepts imports that the table allows", () => {
   const fine = [
-    edge("src/raft/log.ts", "src/raft/entry.ts"),
-    edge("src/raft/log.ts", "src/base/mod.ts"),
+    edge("src/consensus/raft/log.ts", "src/consensus/raft/entry.ts"),
+    edge("src/consensus/raft/log.ts", "src/base/mod.ts"),
     edge("src/api/http/routes.ts", "src/api/errors.ts"),
-    edge("src/service/service.ts", "src/kv/mod.ts", true),
+    edge("src/api/service/service.ts", "src/state/kv/mod.ts", true),
     edge("src/mod.ts", "src/node/mod.ts"),
-    edge("main.ts", "src/platform/mod.ts"),
+    edge("main.ts", "src/server/platform/mod.ts"),
     edge("main.ts", "deno.json"),
     edge("src/server/keva_node.ts", "deno.json"),
-    edge("tests/raft/log_test.ts", "src/raft/log.ts"),
+    edge("tests/consensus/raft/log_test.ts", "src/consensus/raft/log.ts"),
   ];
   assert.deepEqual(importFaults(fine), []);
 });
 
 const FORBIDDEN: [fault: Import, says: RegExp][] = [
-  [edge("src/base/a.ts", "src/raft/mod.ts"), /base may import no other folder/],
-  [edge("src/raft/a.ts", "src/kv/mod.ts"), /raft may import only base/],
-  [edge("src/raft/a.ts", "src/base/bytes.ts"), /import src\/base\/mod\.ts/],
-  [edge("src/service/a.ts", "src/wire/mod.ts"), /service may only `import type`/],
-  [edge("src/cli/a.ts", "src/platform/mod.ts"), /cli may import only/],
+  [edge("src/base/a.ts", "src/consensus/raft/mod.ts"), /base may import no other folder/],
+  [edge("src/consensus/raft/a.ts", "src/state/kv/mod.ts"), /raft may import only base/],
+  [edge("src/consensus/raft/a.ts", "src/base/bytes.ts"), /import src\/base\/mod\.ts/],
+  [edge("src/api/service/a.ts", "src/model/wire/mod.ts"), /service may only `import type`/],
+  [edge("src/apps/cli/a.ts", "src/server/platform/mod.ts"), /cli may import only/],
   [edge("src/other/a.ts", "src/base/mod.ts"), /other is not in the table/],
   [edge("src/base/a.ts", "deno.json"), /only main\.ts may/],
   [edge("src/base/a.ts", "src/mod.ts"), /only main\.ts may/],
-  [edge("main.ts", "src/raft/log.ts"), /import src\/raft\/mod\.ts/],
+  [edge("main.ts", "src/consensus/raft/log.ts"), /import src\/consensus\/raft\/mod\.ts/],
 ];
 
 for (const [fault, says] of FORBIDDEN) {
@@ -121,6 +125,11 @@ Deno.test("folderCycles() finds cycles over several folders, also of type import
     edge("src/c/x.ts", "src/d/mod.ts"),
   ];
   assert.deepEqual(folderCycles(circle), ["a → b → c → a"]);
+  const between = [
+    edge("src/state/kv/x.ts", "src/storage/mod.ts"),
+    edge("src/storage/x.ts", "src/state/values/mod.ts"),
+  ];
+  assert.deepEqual(folderCycles(between), ["state → storage → state"]);
 });
 
 Deno.test("fileCycles() finds cycles in a folder, also of type imports", () => {

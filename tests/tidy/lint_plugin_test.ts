@@ -39,7 +39,7 @@ const FORBIDDEN: [name: string, source: string, instead: string][] = [
 
 for (const [name, source, instead] of FORBIDDEN) {
   Deno.test(`no-ambient forbids ${name}: ${source}`, () => {
-    const found = problems("src/raft/raft.ts", source);
+    const found = problems("src/consensus/raft/raft.ts", source);
     assert.equal(found.length, 1, found.join("\n"));
     assert.ok(found[0]!.startsWith(`${name} reaches around the ports. Use `), found[0]);
     assert.ok(found[0]!.includes(instead), found[0]);
@@ -58,17 +58,22 @@ Deno.test("no-ambient ignores properties with the names of globals", () => {
     Promise.all([]);
     const error: Error | AbortSignal = new Error("Deno");
   `;
-  assert.deepEqual(problems("src/raft/raft.ts", source), []);
+  assert.deepEqual(problems("src/consensus/raft/raft.ts", source), []);
 });
 
-Deno.test("no-ambient applies to src, apart from src/platform", () => {
+Deno.test("no-ambient applies to src, apart from src/server/platform", () => {
   const source = "Deno.exit(); new Date(); console.log(Math.random());";
   for (
-    const path of ["main.ts", "tests/raft/a_test.ts", "bench/a.ts", "src/platform/disk/disk.ts"]
+    const path of [
+      "main.ts",
+      "tests/consensus/raft/a_test.ts",
+      "bench/a.ts",
+      "src/server/platform/disk/disk.ts",
+    ]
   ) {
     assert.deepEqual(problems(path, source), [], path);
   }
-  assert.equal(problems("src/cli/get.ts", source).length, 4);
+  assert.equal(problems("src/apps/cli/get.ts", source).length, 4);
 });
 
 Deno.test("no-ambient allows src/client only what browsers and Node have", () => {

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { manualPage } from "../../tools/release/manual.ts";
-import { keva } from "../cli/fake_context.ts";
+import { keva } from "../apps/cli/fake_context.ts";
 import { program, testWith } from "../support/needs.ts";
 
 const MANDOC = program("mandoc", "mandoc", "/dev/null");

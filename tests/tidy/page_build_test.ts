@@ -8,9 +8,9 @@ const UNCHECKED = { sanitizeOps: false, sanitizeResources: false };
 Deno.test("the build fails if the web page has more than 350 KB", UNCHECKED, async () => {
   const root = await Deno.makeTempDir();
   try {
-    await Deno.mkdir(`${root}/src/ui`, { recursive: true });
+    await Deno.mkdir(`${root}/src/apps/ui`, { recursive: true });
     const write = (name: string, text: string) =>
-      Deno.writeTextFile(`${root}/src/ui/${name}`, text);
+      Deno.writeTextFile(`${root}/src/apps/ui/${name}`, text);
     for (const name of ["main.tsx", "style.css", "icon.svg"]) await write(name, "");
     await write("index.html", "x".repeat(349_000));
     const names = Object.keys((await buildPage(root)).files).sort();

@@ -38,12 +38,12 @@ Deno.test("no file has markers of an unresolved merge", () => {
   assert.deepEqual(marked, []);
 });
 
-Deno.test("every mod.ts of src describes duty, invariants and imports of its folder", () => {
-  const faces = CODE.filter((path) => /^src\/[^/]+\/mod\.ts$/.test(path));
+Deno.test("every mod.ts of src describes duty and invariants of its folder", () => {
+  const faces = CODE.filter((path) => /^src\/.+\/mod\.ts$/.test(path));
   assert.deepEqual(faces.flatMap((path) => headerFaults(path, read(path))), []);
-  assert.equal(headerFaults("a.ts", "/** Duty: x. Invariants: y.\n * May import: z. */").length, 0);
-  assert.equal(headerFaults("a.ts", "/** Duty: x. */").length, 2);
-  assert.equal(headerFaults("a.ts", "import 'x'; /** Duty: Invariants: May import: */").length, 1);
+  assert.equal(headerFaults("a.ts", "/** Duty: x. \n * Invariants: y. */").length, 0);
+  assert.equal(headerFaults("a.ts", "/** Duty: x. */").length, 1);
+  assert.equal(headerFaults("a.ts", "import 'x'; /** Duty: Invariants: */").length, 1);
 });
 
 Deno.test("package.json, its lock file and deno.json agree", () => {

@@ -39,6 +39,6 @@ Deno.test("packagedPage() leaves out what is for clones, and rows of the index w
 
 Deno.test("packages have the details to which the manual links, but no tour of the code", () => {
   const paths = manualFiles().map(({ path }) => path);
-  assert.ok(paths.includes("src/backup/README.md"));
+  assert.ok(paths.includes("src/storage/backup/README.md"));
   assert.ok(!paths.includes("src/README.md"));
 });

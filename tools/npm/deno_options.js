@@ -31,7 +31,7 @@ const BUFFER_FLAGS = "--external-memory-max-growing-factor=1.04" +
 
 /**
  * For `deno compile` and `deno run`. No file in the working directory configures Deno. The datagram
- * socket for systemd (src/platform/process/systemd.ts) needs `--unstable-net`.
+ * socket for systemd (src/server/platform/process/systemd.ts) needs `--unstable-net`.
  */
 export const FLAGS = ["--quiet", "--no-config", "--no-lock", "--no-check", "--no-prompt"]
   .concat("--unstable-net", `--v8-flags=${HEAP_FLAGS},${GARBAGE_FLAGS},${BUFFER_FLAGS}`);
@@ -57,7 +57,7 @@ export function withV8Flag(flags, added) {
 /**
  * Permissions cannot be limited to certain files, addresses and variables, because these depend on the
  * configuration, and only with all of them does Deno show the limits of the control group. Only a few
- * commands start child processes (see src/cli/run.ts). For all others, `main.ts` begins by
+ * commands start child processes (see src/apps/cli/run.ts). For all others, `main.ts` begins by
  * revoking that permission, and those for native code and remote modules.
  */
 export const PERMISSIONS = ["--allow-all"];
@@ -96,7 +96,7 @@ export function variablesFor(flags) {
   return {
     DENO_DISABLE_NODE_SHIM: "1", // Otherwise Deno adds itself as `node` to the PATH of programs.
     DENO_NO_UPDATE_CHECK: "1", // Otherwise Deno asks its download server for a newer version.
-    _KEVA_DENO_FLAGS: flags.join(" "), // For child processes; see src/platform/process/launcher.ts.
+    _KEVA_DENO_FLAGS: flags.join(" "), // For child processes; see src/server/platform/process/launcher.ts.
   };
 }
 

@@ -55,7 +55,7 @@ function chainToNpx() {
 
 const flags = [...FLAGS, ...PERMISSIONS];
 const env = environmentFor(process.env, flags);
-env.KEVA_LAUNCHER = String(process.pid); // See src/platform/process/launcher.ts.
+env.KEVA_LAUNCHER = String(process.pid); // See src/server/platform/process/launcher.ts.
 
 const child = spawn(denoOrFail(), ["run", ...flags, MAIN, ...process.argv.slice(2)], {
   stdio: "inherit",

@@ -3,7 +3,7 @@
  * written only once, in the comments of `keva.toml.example`.
  */
 
-import { allowedKeysAt, type Setting, settings } from "../../src/config/schema.ts";
+import { allowedKeysAt, type Setting, settings } from "../../src/server/config/schema.ts";
 import { code, generatedFrom, table } from "./markdown.ts";
 import { bytesText } from "../../src/base/mod.ts";
 
@@ -33,7 +33,7 @@ export function settingsPage(example: string): string {
   const [top, ...tables] = sections;
   return [
     "# Settings",
-    generatedFrom("src/config/schema.ts and keva.toml.example"),
+    generatedFrom("src/server/config/schema.ts and keva.toml.example"),
     INTRODUCTION,
     top,
     nodeSection(example),

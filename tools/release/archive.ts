@@ -1,7 +1,7 @@
 /** The archive for a platform: one folder with the binary, the manual and an example configuration. */
 
 import manifest from "../../package.json" with { type: "json" };
-import { COMPLETION_SCRIPTS } from "../../src/cli/completion/scripts.ts";
+import { COMPLETION_SCRIPTS } from "../../src/apps/cli/completion/scripts.ts";
 import { filesAboutBinary } from "./binary_files.ts";
 import { manualFiles } from "./pages.ts";
 import { run } from "./programs.ts";

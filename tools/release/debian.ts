@@ -5,7 +5,7 @@ import { createHash } from "node:crypto";
 import { basename } from "node:path";
 import { gzipSync } from "node:zlib";
 import manifest from "../../package.json" with { type: "json" };
-import { COMPLETION_SCRIPTS } from "../../src/cli/completion/scripts.ts";
+import { COMPLETION_SCRIPTS } from "../../src/apps/cli/completion/scripts.ts";
 import { LICENSES } from "../licenses.ts";
 import { ROOT } from "../paths.ts";
 import { filesAboutBinary } from "./binary_files.ts";

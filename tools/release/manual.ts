@@ -2,9 +2,9 @@
 
 import type { Command, Help } from "@commander-js/extra-typings";
 import manifest from "../../package.json" with { type: "json" };
-import type { Context } from "../../src/cli/mod.ts";
-import { clientCommand } from "../../src/cli/io/options.ts";
-import { buildCommandLineParser } from "../../src/cli/run.ts";
+import type { Context } from "../../src/apps/cli/mod.ts";
+import { clientCommand } from "../../src/apps/cli/io/options.ts";
+import { buildCommandLineParser } from "../../src/apps/cli/run.ts";
 
 /** Described once, because most commands have them. */
 const CONNECTION_OPTIONS = clientCommand("").options;

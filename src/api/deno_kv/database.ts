@@ -3,19 +3,14 @@
  * of a value is the content type, and the versionstamp is the revision.
  */
 
+import { bytesEqual, concat, err, ok, type Result, utf8 } from "../../base/mod.ts";
 import {
-  bytesEqual,
-  concat,
-  err,
-  ok,
-  type Result,
   U64_CONTENT_TYPE,
-  utf8,
   V8_CONTENT_TYPE,
   VERSIONSTAMP_KEY_BYTES,
   versionstampOf,
-} from "../../base/mod.ts";
-import type { Item, ListRequest, StepRequest, TransactRequest } from "../../service/mod.ts";
+} from "../../model/mod.ts";
+import type { Item, ListRequest, StepRequest, TransactRequest } from "../service/mod.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import type { Decoded } from "../protobuf/schema.ts";
 import {

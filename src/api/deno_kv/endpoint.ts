@@ -5,7 +5,7 @@
 
 import * as z from "zod";
 import { latin1Text, utf8 } from "../../base/mod.ts";
-import type { Caller, Pauser, Service } from "../../service/mod.ts";
+import type { Caller, Pauser, Service } from "../service/mod.ts";
 import { describeError, type HttpError, refusal } from "../http/errors.ts";
 import { parseJsonBody } from "../http/json_body.ts";
 import { REBALANCE_MS } from "../http/out_of_service.ts";

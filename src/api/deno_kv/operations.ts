@@ -10,9 +10,9 @@ import {
   ok,
   type Result,
   setU32At,
-  versionstampOf,
 } from "../../base/mod.ts";
-import type { Caller, KeyValue, Service } from "../../service/mod.ts";
+import { versionstampOf } from "../../model/mod.ts";
+import type { Caller, KeyValue, Service } from "../service/mod.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import {
   allOrNothingStream,

@@ -4,16 +4,9 @@
  */
 
 import * as z from "zod";
-import {
-  EMPTY,
-  err,
-  fromUtf8,
-  ok,
-  REPLAYED_HEADER_FORMAT_LEVEL,
-  type Result,
-  utf8,
-} from "../../base/mod.ts";
-import type { Service, StepRequest, WriteAnswer } from "../../service/mod.ts";
+import { EMPTY, err, fromUtf8, ok, type Result, utf8 } from "../../base/mod.ts";
+import { REPLAYED_HEADER_FORMAT_LEVEL } from "../../model/mod.ts";
+import type { Service, StepRequest, WriteAnswer } from "../service/mod.ts";
 import { defineRoute, mapOk, type Parsed } from "../http/define_route.ts";
 import { refusal } from "../http/errors.ts";
 import { idempotencyHeader } from "../http/idempotency.ts";

@@ -4,8 +4,9 @@
  */
 
 import * as z from "zod";
-import { err, fromBase64, latin1Text, leaderAmong, ok, type Result } from "../../base/mod.ts";
-import type { ClusterView } from "../../wire/mod.ts";
+import { err, fromBase64, latin1Text, ok, type Result } from "../../base/mod.ts";
+import { leaderAmong } from "../../model/mod.ts";
+import type { ClusterView } from "../../model/wire/mod.ts";
 import { grpcStatus } from "../grpc/status.ts";
 import { defineRoute, jsonRoute, mapOk, type Parsed } from "../http/define_route.ts";
 import { describeError, type HttpError, refusal } from "../http/errors.ts";

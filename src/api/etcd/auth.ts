@@ -10,7 +10,7 @@ import {
   USER_ERRORS,
   type Users,
   WRONG_PASSWORD,
-} from "../../service/mod.ts";
+} from "../service/mod.ts";
 import type { CallError, UnaryHandler } from "../grpc/method.ts";
 import { refusal } from "../http/errors.ts";
 import { isFromGoClient } from "../http/go_client.ts";

@@ -11,7 +11,7 @@ import type {
   KeyValue,
   Pauser,
   ReadResult,
-} from "../../service/mod.ts";
+} from "../service/mod.ts";
 import type { GrpcCallContext, Reply, ServerStreamHandler, UnaryHandler } from "../grpc/method.ts";
 import type { Decoded, Encodable, StreamedList } from "../protobuf/schema.ts";
 import { streamedListOf } from "../protobuf/streamed_items.ts";

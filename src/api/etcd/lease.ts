@@ -1,7 +1,7 @@
 /** etcd's Lease service. Its times are whole seconds. */
 
 import { err, limits, ok, type Result } from "../../base/mod.ts";
-import { accountOf, type RequestOptions, type ServiceError } from "../../service/mod.ts";
+import { accountOf, type RequestOptions, type ServiceError } from "../service/mod.ts";
 import type { GrpcCallContext, StreamHandler, UnaryHandler } from "../grpc/method.ts";
 import { isFromGoClient } from "../http/go_client.ts";
 import { isFromGrpcCore } from "../http/out_of_service.ts";

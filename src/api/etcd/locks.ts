@@ -7,7 +7,7 @@ import {
   NOT_HOLDER,
   PLACE_LOST,
   type QueuedKey,
-} from "../../service/mod.ts";
+} from "../service/mod.ts";
 import type {
   CallError,
   GrpcCallContext,

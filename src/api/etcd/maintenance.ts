@@ -1,7 +1,7 @@
 /** The methods of etcd's Maintenance service that work on the data or the leader. */
 
 import { err, ok } from "../../base/mod.ts";
-import { backupPadding } from "../../service/mod.ts";
+import { backupPadding } from "../service/mod.ts";
 import type { ServerStreamHandler, UnaryHandler } from "../grpc/method.ts";
 import { BackupStream } from "../http/backup_stream.ts";
 import { errors } from "./errors.ts";

@@ -1,6 +1,6 @@
 /** The metrics that the alerts and the dashboard of etcd's mixin use, where Keva has the same. */
 
-import type { NodeMetrics } from "../../service/mod.ts";
+import type { NodeMetrics } from "../service/mod.ts";
 import type { HttpCounters, RouteCounter } from "../http/counters.ts";
 import { counter, type Family, gauge, histogram, seconds } from "../metrics/mod.ts";
 import { VERSION } from "./cluster.ts";

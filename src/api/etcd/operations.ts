@@ -8,7 +8,7 @@ import {
   type ActionStepRequest,
   actionStepsMax,
   type KeyOrRange,
-} from "../../service/mod.ts";
+} from "../service/mod.ts";
 import type { Reply } from "../grpc/method.ts";
 import { refusal } from "../http/errors.ts";
 import type { Decoded } from "../protobuf/schema.ts";

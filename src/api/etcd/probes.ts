@@ -1,6 +1,6 @@
 /** The forms of health probes that etcd has, besides the plain `/livez` and `/readyz`. */
 
-import { refusal, type Service, type ServiceError } from "../../service/mod.ts";
+import { refusal, type Service, type ServiceError } from "../service/mod.ts";
 import { jsonResponse, problemResponse, type Response, textResponse } from "../http/response.ts";
 import { type Endpoint, textParameter } from "../http/route.ts";
 import type { Parameters } from "../http/target.ts";

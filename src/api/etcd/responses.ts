@@ -7,7 +7,7 @@ import {
   type Pauser,
   type Revision,
   type Service,
-} from "../../service/mod.ts";
+} from "../service/mod.ts";
 import type { Encodable, StreamedList } from "../protobuf/schema.ts";
 import type { HEADER, KEY_VALUE } from "./messages.ts";
 

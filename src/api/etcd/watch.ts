@@ -11,7 +11,7 @@ import type {
   Service,
   StreamEvent,
   WatchStream,
-} from "../../service/mod.ts";
+} from "../service/mod.ts";
 import type { MessageStream, Reply, StreamHandler } from "../grpc/method.ts";
 import { isFromGoClient } from "../http/go_client.ts";
 import { withCachedEncoding } from "../protobuf/codec.ts";

@@ -7,7 +7,7 @@ import {
   REFUSALS,
   type RequestOptions,
   type Service,
-} from "../../service/mod.ts";
+} from "../service/mod.ts";
 import { describeError, type HttpError, refusal } from "../http/errors.ts";
 import type { Request } from "../http/request.ts";
 import {

@@ -1,7 +1,7 @@
 /** The steps between the head of a request and its handler, which both versions of HTTP share. */
 
 import { addressAccount } from "../../base/mod.ts";
-import { accountOf, type Caller, nobody } from "../../service/mod.ts";
+import { accountOf, type Caller, nobody } from "../service/mod.ts";
 import type { RequestSender, ServerContext } from "./context.ts";
 import type { HttpError } from "./errors.ts";
 import type { Request } from "./request.ts";

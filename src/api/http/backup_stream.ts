@@ -1,7 +1,7 @@
 /** Streams a backup. The state being backed up is kept until the client is done or gone. */
 
 import { NetworkError } from "../../base/mod.ts";
-import { type Backup, UnreadableError } from "../../service/mod.ts";
+import { type Backup, UnreadableError } from "../service/mod.ts";
 import type { ResponseStream } from "./response.ts";
 
 export class BackupStream implements ResponseStream {

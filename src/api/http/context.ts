@@ -1,7 +1,7 @@
 /** What all connections of a server share. */
 
 import type { Account, Clock, Log, Pool } from "../../base/mod.ts";
-import type { Caller, Scheduler } from "../../service/mod.ts";
+import type { Caller, Scheduler } from "../service/mod.ts";
 import type { ReadPacer } from "./read_pacer.ts";
 import type { UnsentAnswers } from "./unsent_answers.ts";
 import type { BodyMemoryBudget } from "./body_memory.ts";

@@ -1,7 +1,7 @@
 /** Counters of the HTTP server, for metrics. */
 
 import { Histogram, type HistogramSnapshot, type Pool } from "../../base/mod.ts";
-import type { RequestCounts } from "../../wire/mod.ts";
+import type { RequestCounts } from "../../model/wire/mod.ts";
 
 /** HTTP statuses range from 100 to 599, and each has a slot in an array of counts. */
 const STATUS_MIN = 100;

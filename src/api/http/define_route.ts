@@ -8,7 +8,7 @@
 
 import type { output, ZodType } from "zod";
 import { err, limits, ok, type Result } from "../../base/mod.ts";
-import type { Caller, Pauser, RequestOptions, Service } from "../../service/mod.ts";
+import type { Caller, Pauser, RequestOptions, Service } from "../service/mod.ts";
 import { type HttpError, refusal } from "./errors.ts";
 import { parseJsonBody, yieldIfBodyIsLarge } from "./json_body.ts";
 import type { Request } from "./request.ts";

@@ -9,7 +9,7 @@ import {
   type ErrorCode as ServiceErrorCode,
   retryAfterSeconds,
   type ServiceError,
-} from "../../service/mod.ts";
+} from "../service/mod.ts";
 
 export type HttpError = Omit<ServiceError, "code"> & {
   readonly code: ErrorCode;

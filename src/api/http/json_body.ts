@@ -7,7 +7,7 @@
  */
 
 import { err, fromUtf8, limits, ok, type Result } from "../../base/mod.ts";
-import type { Pauser } from "../../service/mod.ts";
+import type { Pauser } from "../service/mod.ts";
 
 /** Longer bodies are processed in several turns of the event loop. */
 const TURN_BYTES_MAX = 256 * 1024;

@@ -7,7 +7,7 @@
  */
 
 import { fromUtf8, utf8 } from "../../base/mod.ts";
-import type { Pauser } from "../../service/mod.ts";
+import type { Pauser } from "../service/mod.ts";
 
 /** Longer values are written in pieces. It is a multiple of 3, so base64 pieces need no padding. */
 const PIECE_BYTES = 48 * 1024;

@@ -16,7 +16,7 @@
  */
 
 import { normalizeHost } from "../../base/mod.ts";
-import { OPERATOR_ROLE, type Service } from "../../service/mod.ts";
+import { OPERATOR_ROLE, type Service } from "../service/mod.ts";
 import type { ErrorCode, HttpError } from "./errors.ts";
 import type { Request } from "./request.ts";
 import { problemResponse, type Response } from "./response.ts";

@@ -1,6 +1,6 @@
 /** A request, and its body if that is read as a stream. */
 
-import type { Caller } from "../../service/mod.ts";
+import type { Caller } from "../service/mod.ts";
 
 /**
  * A request, independent of the connection on which it arrived.

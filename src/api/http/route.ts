@@ -5,7 +5,7 @@
  */
 
 import type { ZodType } from "zod";
-import type { Action, Caller, Service } from "../../service/mod.ts";
+import type { Action, Caller, Service } from "../service/mod.ts";
 import type { HttpCounters } from "./counters.ts";
 import type { ErrorCode, HttpError } from "./errors.ts";
 import type { Request } from "./request.ts";

@@ -8,7 +8,7 @@
 
 import { AssertionError, limits, type Log, ok, type Result } from "../../base/mod.ts";
 import type { RequestSender } from "./context.ts";
-import { accountOf, type Caller, nobody, type Service } from "../../service/mod.ts";
+import { accountOf, type Caller, nobody, type Service } from "../service/mod.ts";
 import type { AnswerCounter, HttpCounters } from "./counters.ts";
 import { type HttpError, refusal } from "./errors.ts";
 import {

@@ -22,7 +22,7 @@ import {
 } from "../../base/mod.ts";
 import { Http2Connection, type Http2Handover } from "../http2/connection.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
-import { accountOf, type Caller } from "../../service/mod.ts";
+import { accountOf, type Caller } from "../service/mod.ts";
 import {
   admit,
   type ConnectionPlace,

@@ -19,7 +19,7 @@ import { startsWith } from "../http/ascii.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { BodyBuffer } from "../http/body_buffer.ts";
 import { BodyDecoder } from "./body_decoder.ts";
-import type { Caller } from "../../service/mod.ts";
+import type { Caller } from "../service/mod.ts";
 import type { BodyMemoryBudget, BodySender } from "../http/body_memory.ts";
 import { HeadParser } from "./head_parser.ts";
 import { bodyBytesMaxAt, type RequestLimits } from "../http/limits.ts";

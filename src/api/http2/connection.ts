@@ -11,7 +11,7 @@
  */
 
 import { type Account, type Connection, limits, Renewal } from "../../base/mod.ts";
-import { accountOf, type Caller } from "../../service/mod.ts";
+import { accountOf, type Caller } from "../service/mod.ts";
 import { type ConnectionPlace, unknownSender } from "../http/admission.ts";
 import type { ServerContext } from "../http/context.ts";
 import { isFromGoClient } from "../http/go_client.ts";

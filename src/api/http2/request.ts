@@ -9,7 +9,7 @@ import { type HttpError, refusal } from "../http/errors.ts";
 import { joinValues, type Request, type RequestStream } from "../http/request.ts";
 import { bodyBytesMaxAt, type RequestLimits } from "../http/limits.ts";
 import { quoteForErrorMessage, splitTarget } from "../http/target.ts";
-import type { Caller } from "../../service/mod.ts";
+import type { Caller } from "../service/mod.ts";
 import type { Field } from "./hpack_tables.ts";
 
 const PSEUDO_HEADERS = [":method", ":scheme", ":path", ":authority"];

@@ -1,5 +1,5 @@
 /**
- * Layer 4: metrics for Prometheus.
+ * Metrics for Prometheus.
  *
  * Duty: names, units and descriptions of metrics, and their text format. Other folders do the
  * counting.
@@ -7,7 +7,6 @@
  * - units are seconds and bytes, and the names of counters end in `_total`;
  * - labels have few values, such as routes, statuses and members, and never contain keys;
  * - nothing here runs unless metrics are requested.
- * May import: base, service.
  */
 
 export { type Exposition, renderExposition } from "./exposition.ts";

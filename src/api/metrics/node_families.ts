@@ -1,7 +1,7 @@
 /** The metrics of a node. */
 
-import { isLinkBroken } from "../../base/mod.ts";
-import { MEMBER_EVENTS, MEMBER_ROLES, type NodeMetrics } from "../../service/mod.ts";
+import { isLinkBroken } from "../../model/mod.ts";
+import { MEMBER_EVENTS, MEMBER_ROLES, type NodeMetrics } from "../service/mod.ts";
 import { counter, type Family, gauge, histogram, type Sample, seconds } from "./family.ts";
 import { sharingFamilies } from "./sharing_families.ts";
 

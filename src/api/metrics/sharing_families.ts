@@ -1,7 +1,7 @@
 /** Metrics of what callers share. They name no caller or prefix, so their number is fixed. */
 
 import { POOLS } from "../../base/mod.ts";
-import type { NodeMetrics } from "../../service/mod.ts";
+import type { NodeMetrics } from "../service/mod.ts";
 import { counter, type Family, gauge } from "./family.ts";
 
 export function sharingFamilies({ status }: NodeMetrics): Family[] {

@@ -1,7 +1,7 @@
 /** Puts items that are read while they are sent into a repeated field. */
 
 import { NetworkError } from "../../base/mod.ts";
-import type { ItemStream, KeyValue, ServiceError } from "../../service/mod.ts";
+import type { ItemStream, KeyValue, ServiceError } from "../service/mod.ts";
 import type { StreamedList } from "./schema.ts";
 
 /** Breaks a response off, because just ending it would make it look complete. */

@@ -1,8 +1,8 @@
 /** Routes for the status of the cluster, upgrades, its clock, and the keys that identify nodes. */
 
 import * as z from "zod";
-import { MEMBER_ROLES } from "../../service/mod.ts";
-import type { NodeStatus } from "../../wire/mod.ts";
+import { MEMBER_ROLES } from "../service/mod.ts";
+import type { NodeStatus } from "../../model/wire/mod.ts";
 import { jsonRoute } from "../http/define_route.ts";
 import { ADMIN_CHANGE_ERRORS, type Route } from "../http/route.ts";
 import { asOfHeader } from "./parameters.ts";

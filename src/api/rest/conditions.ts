@@ -1,7 +1,7 @@
 /** Conditional requests (RFC 9110, section 13). An ETag is the revision in quotes. */
 
 import { err, ok, type Result } from "../../base/mod.ts";
-import type { Revision, WriteConditions } from "../../service/mod.ts";
+import type { Revision, WriteConditions } from "../service/mod.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import type { Request } from "../http/request.ts";
 import { type ParameterDocs, textParameter } from "../http/route.ts";

@@ -1,8 +1,9 @@
 /** The routes under /v1/history that list changes, compare two revisions, and go back to one. */
 
 import * as z from "zod";
-import { CONFLICT_RULES, EMPTY, KEPT_REASONS, limits, ok, prefixEnd } from "../../base/mod.ts";
-import { type KeyOrRange, parseJob, type Version } from "../../service/mod.ts";
+import { EMPTY, limits, ok, prefixEnd } from "../../base/mod.ts";
+import { CONFLICT_RULES, KEPT_REASONS } from "../../model/mod.ts";
+import { type KeyOrRange, parseJob, type Version } from "../service/mod.ts";
 import { defineRoute, jsonRoute, type Parsed } from "../http/define_route.ts";
 import { encodeJsonWithLongArray } from "../http/json_bytes.ts";
 import { JSON_HEADERS } from "../http/response.ts";

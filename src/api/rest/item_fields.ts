@@ -1,7 +1,7 @@
 /** The metadata of an item, such as its revision, in the responses of lists and watches. */
 
 import { formatLeaseId } from "../../base/mod.ts";
-import type { Item } from "../../service/mod.ts";
+import type { Item } from "../service/mod.ts";
 import { flag } from "./parameters.ts";
 
 export const versionsParameter = flag(

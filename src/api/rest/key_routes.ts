@@ -14,7 +14,7 @@ import type {
   Service,
   WriteAnswer,
   WriteOptions,
-} from "../../service/mod.ts";
+} from "../service/mod.ts";
 import { conditionHeaders, entityTag, matchesRevision, writeConditions } from "./conditions.ts";
 import { parseParameters } from "../http/define_route.ts";
 import { type HttpError, refusal } from "../http/errors.ts";

@@ -2,8 +2,8 @@
 
 import * as z from "zod";
 import { err, formatLeaseId, latin1Text, ok } from "../../base/mod.ts";
-import { type Lease, REFUSALS } from "../../service/mod.ts";
-import type { Lease as LeaseJson } from "../../wire/mod.ts";
+import { type Lease, REFUSALS } from "../service/mod.ts";
+import type { Lease as LeaseJson } from "../../model/wire/mod.ts";
 import { defineRoute, jsonRoute, mapOk } from "../http/define_route.ts";
 import { idempotencyHeader } from "../http/idempotency.ts";
 import { encodeJsonWithLongArray } from "../http/json_bytes.ts";

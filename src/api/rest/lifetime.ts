@@ -4,7 +4,7 @@
  */
 
 import { limits, ok, parseLeaseIdHex, type Result } from "../../base/mod.ts";
-import type { LeaseId, Lifetime } from "../../service/mod.ts";
+import type { LeaseId, Lifetime } from "../service/mod.ts";
 import type { HttpError } from "../http/errors.ts";
 import { disallowedValueError, invalidParameter, optional } from "./parameters.ts";
 import type { Request } from "../http/request.ts";

@@ -11,7 +11,7 @@
 
 import * as z from "zod";
 import { EMPTY, limits, ok } from "../../base/mod.ts";
-import type { ListAnswer, ListEntry } from "../../service/mod.ts";
+import type { ListAnswer, ListEntry } from "../service/mod.ts";
 import { Accept } from "../http/accept.ts";
 import { defineRoute } from "../http/define_route.ts";
 import { JsonWriter } from "../http/json_bytes.ts";

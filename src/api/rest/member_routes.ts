@@ -2,7 +2,7 @@
 
 import * as z from "zod";
 import { ok, type Secret, utf8 } from "../../base/mod.ts";
-import { type Caller, MEMBER_EVENTS, MEMBER_ROLES, type Service } from "../../service/mod.ts";
+import { type Caller, MEMBER_EVENTS, MEMBER_ROLES, type Service } from "../service/mod.ts";
 import { jsonRoute, mapOk, type Parsed, type QueryParameter } from "../http/define_route.ts";
 import type { Request } from "../http/request.ts";
 import {

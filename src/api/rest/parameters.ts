@@ -1,16 +1,8 @@
 /** Query parameters and headers that several routes have, each with its description and parser. */
 
-import {
-  err,
-  limits,
-  type Moment,
-  MOMENT_FORMS,
-  ok,
-  parseMoment,
-  type Result,
-  utf8,
-} from "../../base/mod.ts";
-import type { Consistency, RequestOptions, Service } from "../../service/mod.ts";
+import { err, limits, ok, type Result, utf8 } from "../../base/mod.ts";
+import { type Moment, MOMENT_FORMS, parseMoment } from "../../model/mod.ts";
+import type { Consistency, RequestOptions, Service } from "../service/mod.ts";
 import type { HeaderParameters, Parsed, QueryParameter } from "../http/define_route.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import type { Request } from "../http/request.ts";

@@ -2,7 +2,7 @@
 
 import * as z from "zod";
 import { utf8 } from "../../base/mod.ts";
-import type { PolicyQuestion } from "../../service/mod.ts";
+import type { PolicyQuestion } from "../service/mod.ts";
 import { jsonRoute, schemaValidatedBody } from "../http/define_route.ts";
 import { ADMIN_CHANGE_ERRORS, READ_ERRORS, type Route } from "../http/route.ts";
 import { changeHeaders, optionalTextParameter, required } from "./parameters.ts";

@@ -1,7 +1,7 @@
 /** The quotas of key prefixes: list, set, remove. */
 
 import * as z from "zod";
-import { prefixQuotaView } from "../../service/mod.ts";
+import { prefixQuotaView } from "../service/mod.ts";
 import { jsonRoute, mapOk, schemaValidatedBody } from "../http/define_route.ts";
 import { ADMIN_CHANGE_ERRORS, READ_ERRORS, type Route } from "../http/route.ts";
 import { asOfHeader, base64url, bytes, required } from "./parameters.ts";

@@ -1,7 +1,7 @@
 /** The tokens of clients: list, create, revoke, and invitations for them. */
 
 import * as z from "zod";
-import type { NewToken } from "../../service/mod.ts";
+import type { NewToken } from "../service/mod.ts";
 import { jsonRoute, mapOk, schemaValidatedBody } from "../http/define_route.ts";
 import { ADMIN_CHANGE_ERRORS, READ_ERRORS, type Route, WRITE_ERRORS } from "../http/route.ts";
 import { certificates } from "./authority_routes.ts";

@@ -21,7 +21,7 @@ import {
   type Pauser,
   type StepRequest,
   type TransactRequest,
-} from "../../service/mod.ts";
+} from "../service/mod.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 
 /** A base64 field. It is validated when it is decoded, because Zod's own check is much slower. */

@@ -5,7 +5,7 @@
 
 import * as z from "zod";
 import { err, limits, ok } from "../../base/mod.ts";
-import type { Pauser, StepResult, TransactAnswer } from "../../service/mod.ts";
+import type { Pauser, StepResult, TransactAnswer } from "../service/mod.ts";
 import { defineRoute } from "../http/define_route.ts";
 import { refusal } from "../http/errors.ts";
 import { idempotencyHeader } from "../http/idempotency.ts";

@@ -18,7 +18,7 @@ import type {
   Watch,
   WatchEvent,
   WatchRequest,
-} from "../../service/mod.ts";
+} from "../service/mod.ts";
 import { Accept } from "../http/accept.ts";
 import { defineRoute, mapOk, type Parsed } from "../http/define_route.ts";
 import { describeError } from "../http/errors.ts";

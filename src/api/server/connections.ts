@@ -13,7 +13,7 @@ import {
   limits,
   Pool,
 } from "../../base/mod.ts";
-import type { Caller } from "../../service/mod.ts";
+import type { Caller } from "../service/mod.ts";
 import { anonymousAt } from "../http/admission.ts";
 import type { RequestSender, ServerContext } from "../http/context.ts";
 import { type HttpError, refusal } from "../http/errors.ts";

@@ -7,7 +7,7 @@
  */
 
 import { type Log, utf8 } from "../../base/mod.ts";
-import type { Service } from "../../service/mod.ts";
+import type { Service } from "../service/mod.ts";
 import type { WaitForPolicyReload } from "../http/context.ts";
 import { HttpCounters } from "../http/counters.ts";
 import type { Response as Answer, ResponseStream } from "../http/response.ts";

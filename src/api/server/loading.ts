@@ -4,7 +4,7 @@
  */
 
 import { limits, untilDeadline } from "../../base/mod.ts";
-import type { Service } from "../../service/mod.ts";
+import type { Service } from "../service/mod.ts";
 import type { RequestRouter } from "../http/context.ts";
 import { HttpCounters } from "../http/counters.ts";
 import { type HttpError, refusal } from "../http/errors.ts";

@@ -9,8 +9,8 @@ import {
   Pool,
   sleep,
 } from "../../base/mod.ts";
-import type { PoolStatus } from "../../wire/mod.ts";
-import { poolStatus, type Scheduler, type Service } from "../../service/mod.ts";
+import type { PoolStatus } from "../../model/wire/mod.ts";
+import { poolStatus, type Scheduler, type Service } from "../service/mod.ts";
 import { endpoints, pathsByEndpointFlag } from "./endpoints.ts";
 import { UnsentAnswers } from "../http/unsent_answers.ts";
 import { BodyMemoryBudget } from "../http/body_memory.ts";

@@ -1,7 +1,7 @@
 /** Decides which of the leader's entries a follower stores when its disk is short of space. */
 
-import { decodeCommand, writesValues } from "../../kv/mod.ts";
-import type { Append, Entry } from "../../raft/mod.ts";
+import { decodeCommand, writesValues } from "../../state/kv/mod.ts";
+import type { Append, Entry } from "../../consensus/raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { Cleaner } from "../maintenance/cleaner.ts";
 import type { ReplacedValues } from "../maintenance/replaced_values.ts";

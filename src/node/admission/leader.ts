@@ -4,8 +4,13 @@
  * accepted.
  */
 
-import { decodeCommand, isEncodedTransaction, type ValueUse, valueUseOf } from "../../kv/mod.ts";
-import type { Index } from "../../raft/mod.ts";
+import {
+  decodeCommand,
+  isEncodedTransaction,
+  type ValueUse,
+  valueUseOf,
+} from "../../state/kv/mod.ts";
+import type { Index } from "../../consensus/raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import { failures } from "../core/failures.ts";
 import type { Failure } from "../core/types.ts";

@@ -4,8 +4,8 @@
  */
 
 import { BoundedQueue } from "../../base/mod.ts";
-import type { ValueUse } from "../../kv/mod.ts";
-import type { Index } from "../../raft/mod.ts";
+import type { ValueUse } from "../../state/kv/mod.ts";
+import type { Index } from "../../consensus/raft/mod.ts";
 
 type Pending = { readonly index: Index; readonly added: ValueUse["added"] };
 

@@ -4,7 +4,12 @@
  * limits them, so that the next checkpoint still fits.
  */
 
-import { actionKindOf, decodeCommand, deletesAtLeast, recordsChangedBy } from "../../kv/mod.ts";
+import {
+  actionKindOf,
+  decodeCommand,
+  deletesAtLeast,
+  recordsChangedBy,
+} from "../../state/kv/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import { failures } from "../core/failures.ts";
 import type { Failure } from "../core/types.ts";

@@ -5,10 +5,11 @@
  * is stored in the setting `backup-id`.
  */
 
-import { NO_TERM_MARK, type OwnFiles } from "../../backup/mod.ts";
-import { CHANGES_FORMAT_LEVEL, err, hex, limits, ok, type Result, utf8 } from "../../base/mod.ts";
-import { type KvState, SettingRecord } from "../../kv/mod.ts";
-import type { Index } from "../../raft/mod.ts";
+import { NO_TERM_MARK, type OwnFiles } from "../../storage/backup/mod.ts";
+import { err, hex, limits, ok, type Result, utf8 } from "../../base/mod.ts";
+import { CHANGES_FORMAT_LEVEL } from "../../model/mod.ts";
+import { type KvState, SettingRecord } from "../../state/kv/mod.ts";
+import type { Index } from "../../consensus/raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 
 const BACKUP_ID = new SettingRecord<{ readonly origin: string; readonly id: string }>({

@@ -10,11 +10,12 @@ import {
   keysIdOf,
   ScheduledBackupManager,
   type ScheduledBackupSettings,
-} from "../../backup/mod.ts";
-import { CHANGES_FORMAT_LEVEL, hex, untilDeadline } from "../../base/mod.ts";
-import { storedRegistry } from "../../members/mod.ts";
-import type { NodeId } from "../../raft/mod.ts";
-import type { BackupStatus, NodeStatus } from "../../wire/mod.ts";
+} from "../../storage/backup/mod.ts";
+import { hex, untilDeadline } from "../../base/mod.ts";
+import { CHANGES_FORMAT_LEVEL } from "../../model/mod.ts";
+import { storedRegistry } from "../../consensus/members/mod.ts";
+import type { NodeId } from "../../consensus/raft/mod.ts";
+import type { BackupStatus, NodeStatus } from "../../model/wire/mod.ts";
 import type { ClusterView } from "../core/cluster_view.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { MemoryReleaseScheduler } from "../core/memory_return.ts";

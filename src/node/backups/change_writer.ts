@@ -15,10 +15,10 @@ import {
   type ScheduledBackupManager,
   type ScheduledBackupSettings,
   unbrokenSince,
-} from "../../backup/mod.ts";
+} from "../../storage/backup/mod.ts";
 import { err, ok, rareBranch, type Result, Transitions } from "../../base/mod.ts";
-import type { Index } from "../../raft/mod.ts";
-import type { ContinuousBackupStatus, LastBackup } from "../../wire/mod.ts";
+import type { Index } from "../../consensus/raft/mod.ts";
+import type { ContinuousBackupStatus, LastBackup } from "../../model/wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import { leaveOtherHistory, termMarkAt } from "./backup_id.ts";
 import { committedEntries, hasLogAfter } from "./committed_log.ts";

@@ -1,8 +1,8 @@
 /** Reads committed entries from the log on disk, even if a snapshot already covers them. */
 
-import { StoreError } from "../../backup/mod.ts";
+import { StoreError } from "../../storage/backup/mod.ts";
 import { sleep } from "../../base/mod.ts";
-import type { Entry, Index } from "../../raft/mod.ts";
+import type { Entry, Index } from "../../consensus/raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 
 const POLL_MS = 20;

@@ -1,7 +1,7 @@
 /** The condition of a leader's continuous backup, and what the status says about it. */
 
-import type { NodeId } from "../../raft/mod.ts";
-import type { LastBackup } from "../../wire/mod.ts";
+import type { NodeId } from "../../consensus/raft/mod.ts";
+import type { LastBackup } from "../../model/wire/mod.ts";
 import type { MissingBackup } from "./missing_backup.ts";
 
 export type BackupFacts = {

@@ -3,10 +3,11 @@
  * the next leader, so each delays the deletion of log entries that are not backed up yet.
  */
 
-import { ChangeKeeper, type Encryption, StoreError } from "../../backup/mod.ts";
-import { CHANGES_FORMAT_LEVEL, untilDeadline } from "../../base/mod.ts";
-import type { NodeId } from "../../raft/mod.ts";
-import type { ContinuousBackupStatus, LastBackup } from "../../wire/mod.ts";
+import { ChangeKeeper, type Encryption, StoreError } from "../../storage/backup/mod.ts";
+import { untilDeadline } from "../../base/mod.ts";
+import { CHANGES_FORMAT_LEVEL } from "../../model/mod.ts";
+import type { NodeId } from "../../consensus/raft/mod.ts";
+import type { ContinuousBackupStatus, LastBackup } from "../../model/wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { LogRetention } from "../snapshots/retention.ts";
 import type { ClusterTime } from "../time/cluster_time.ts";

@@ -9,9 +9,10 @@ import {
   LAST_BACKUP_RECORD,
   lastBackupFields,
   type ScheduledBackupManager,
-} from "../../backup/mod.ts";
-import { hex, limits, SETTINGS_FORMAT_LEVEL, utf8 } from "../../base/mod.ts";
-import type { LastBackup } from "../../wire/mod.ts";
+} from "../../storage/backup/mod.ts";
+import { hex, limits, utf8 } from "../../base/mod.ts";
+import { SETTINGS_FORMAT_LEVEL } from "../../model/mod.ts";
+import type { LastBackup } from "../../model/wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import { backupIdOf } from "./backup_id.ts";
 

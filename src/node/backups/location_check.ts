@@ -3,8 +3,8 @@
  * credentials would show only when it leads.
  */
 
-import type { ScheduledBackupManager } from "../../backup/mod.ts";
-import type { BackupStatus } from "../../wire/mod.ts";
+import type { ScheduledBackupManager } from "../../storage/backup/mod.ts";
+import type { BackupStatus } from "../../model/wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { KnownBackup } from "./known_backup.ts";
 import type { BackupRecipients } from "./recipients.ts";

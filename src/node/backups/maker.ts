@@ -1,9 +1,13 @@
 /** Makes a full backup when the leader has chosen this node, and then deletes old ones. */
 
-import { type ScheduledBackupManager, SET_RECIPIENTS, StoreError } from "../../backup/mod.ts";
+import {
+  type ScheduledBackupManager,
+  SET_RECIPIENTS,
+  StoreError,
+} from "../../storage/backup/mod.ts";
 import { err, limits } from "../../base/mod.ts";
 import type { SnapshotReader } from "../../storage/mod.ts";
-import type { BackupStatus } from "../../wire/mod.ts";
+import type { BackupStatus } from "../../model/wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { MemoryReleaseScheduler } from "../core/memory_return.ts";
 import { Pacer } from "../core/pace.ts";

@@ -7,8 +7,8 @@
  * To check its own mount, the leader asks the followers to look for the backups that it makes.
  */
 
-import { memberIds, type NodeId } from "../../raft/mod.ts";
-import type { ContinuousBackupStatus, LastBackup, NodeStatus } from "../../wire/mod.ts";
+import { memberIds, type NodeId } from "../../consensus/raft/mod.ts";
+import type { ContinuousBackupStatus, LastBackup, NodeStatus } from "../../model/wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { KnownBackup } from "./known_backup.ts";
 

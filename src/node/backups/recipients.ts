@@ -10,8 +10,9 @@ import {
   recordable,
   SET_RECIPIENTS,
   storedRecipients,
-} from "../../backup/mod.ts";
-import { limits, SETTINGS_FORMAT_LEVEL } from "../../base/mod.ts";
+} from "../../storage/backup/mod.ts";
+import { limits } from "../../base/mod.ts";
+import { SETTINGS_FORMAT_LEVEL } from "../../model/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 
 const RETRY_MS = 1_000;

@@ -4,9 +4,9 @@
  * cases two nodes make a backup at once, which does no harm.
  */
 
-import { SET_RECIPIENTS } from "../../backup/mod.ts";
-import { memberIds, type NodeId } from "../../raft/mod.ts";
-import type { BackupStatus, NodeStatus } from "../../wire/mod.ts";
+import { SET_RECIPIENTS } from "../../storage/backup/mod.ts";
+import { memberIds, type NodeId } from "../../consensus/raft/mod.ts";
+import type { BackupStatus, NodeStatus } from "../../model/wire/mod.ts";
 import type { ClusterTime } from "../time/cluster_time.ts";
 import { checkReadiness } from "../core/cluster_view.ts";
 import type { NodeContext } from "../core/context.ts";

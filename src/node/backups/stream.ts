@@ -1,7 +1,7 @@
 /** Streams the current state to a client that downloads a backup. */
 
 import { hex } from "../../base/mod.ts";
-import { imageBlocks } from "../../kv/mod.ts";
+import { imageBlocks } from "../../state/kv/mod.ts";
 import { snapshotFrames } from "../../storage/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import { pauseWhenBusy } from "../core/pace.ts";

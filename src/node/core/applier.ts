@@ -10,13 +10,8 @@
  * from disk, or if too many values are still unwritten. It calls `onResumed` when it can go on.
  */
 
-import {
-  CHECKPOINT_FORMAT_LEVEL,
-  type Clock,
-  type Hash,
-  invariant,
-  limits,
-} from "../../base/mod.ts";
+import { type Clock, type Hash, invariant, limits } from "../../base/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL } from "../../model/mod.ts";
 import {
   decodeCommand,
   keysReadBy,
@@ -24,7 +19,7 @@ import {
   type NeededValues,
   type Outcome,
   type Unreadable,
-} from "../../kv/mod.ts";
+} from "../../state/kv/mod.ts";
 import {
   type Entry,
   type Index,
@@ -33,9 +28,9 @@ import {
   type RecoveredLog,
   type SnapshotRef,
   snapshotRefAt,
-} from "../../raft/mod.ts";
+} from "../../consensus/raft/mod.ts";
 import type { SnapshotStore } from "../../storage/mod.ts";
-import type { Wanted } from "../../values/mod.ts";
+import type { Wanted } from "../../state/values/mod.ts";
 import { loadSnapshot } from "./load_snapshot.ts";
 import type { ReplicaState } from "./replica_state.ts";
 

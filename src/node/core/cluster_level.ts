@@ -8,9 +8,9 @@
  * versions refuse it. Only then does it store or send the entry that raises the level.
  */
 
-import { type Levels, TERM_ID_FORMAT_LEVEL } from "../../base/mod.ts";
-import { formatLevelSetByCommand, type KvState } from "../../kv/mod.ts";
-import { type Entry, termStartFromEntry } from "../../raft/mod.ts";
+import { type Levels, TERM_ID_FORMAT_LEVEL } from "../../model/mod.ts";
+import { formatLevelSetByCommand, type KvState } from "../../state/kv/mod.ts";
+import { type Entry, termStartFromEntry } from "../../consensus/raft/mod.ts";
 
 export class ClusterFormatLevel implements Levels {
   /** The highest format level that this node supports. */

@@ -1,14 +1,9 @@
 /** Asks members for their status over the links between nodes, with a time limit. */
 
-import {
-  healthProblemOf,
-  limits,
-  type MemberWithHealthReport,
-  sleep,
-  utf8,
-} from "../../base/mod.ts";
-import type { Index, NodeId } from "../../raft/mod.ts";
-import type { NodeStatus } from "../../wire/mod.ts";
+import { limits, sleep, utf8 } from "../../base/mod.ts";
+import { healthProblemOf, type MemberWithHealthReport } from "../../model/mod.ts";
+import type { Index, NodeId } from "../../consensus/raft/mod.ts";
+import type { NodeStatus } from "../../model/wire/mod.ts";
 import type { NodeContext } from "./context.ts";
 import { decodeObject } from "./peer_notices.ts";
 

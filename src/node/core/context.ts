@@ -4,9 +4,9 @@
  */
 
 import type { Clock, Log, Result } from "../../base/mod.ts";
-import type { Command, KvState, Outcome } from "../../kv/mod.ts";
-import type { Links } from "../../peers/mod.ts";
-import type { NodeId, Raft } from "../../raft/mod.ts";
+import type { Command, KvState, Outcome } from "../../state/kv/mod.ts";
+import type { Links } from "../../consensus/peers/mod.ts";
+import type { NodeId, Raft } from "../../consensus/raft/mod.ts";
 import type { DataDirectory } from "../../storage/mod.ts";
 import type { ClusterFormatLevel } from "./cluster_level.ts";
 import type { NodeOptions } from "./options.ts";

@@ -1,9 +1,9 @@
 /** The failures of reads and writes. */
 
-import { incomingSnapshotText } from "../../base/mod.ts";
-import type { NodeId } from "../../raft/mod.ts";
-import { describeUnreadable, LOST_VALUE_ADVICE, type Unreadable } from "../../values/mod.ts";
-import type { IncomingSnapshot } from "../../wire/mod.ts";
+import { incomingSnapshotText } from "../../model/mod.ts";
+import type { NodeId } from "../../consensus/raft/mod.ts";
+import { describeUnreadable, LOST_VALUE_ADVICE, type Unreadable } from "../../state/values/mod.ts";
+import type { IncomingSnapshot } from "../../model/wire/mod.ts";
 import type { Failure, FailureCode } from "./types.ts";
 
 export const failures = {

@@ -1,8 +1,8 @@
 /** Loads the state machine from a stored snapshot. */
 
 import { err, type Hash, ok, type Result } from "../../base/mod.ts";
-import { KvState, loadSnapshotData } from "../../kv/mod.ts";
-import type { SnapshotRef } from "../../raft/mod.ts";
+import { KvState, loadSnapshotData } from "../../state/kv/mod.ts";
+import type { SnapshotRef } from "../../consensus/raft/mod.ts";
 import {
   describeStorageError,
   fromDiskError,

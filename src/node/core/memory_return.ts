@@ -6,8 +6,8 @@
  */
 
 import type { Clock, Process } from "../../base/mod.ts";
-import type { KvState } from "../../kv/mod.ts";
-import type { Index } from "../../raft/mod.ts";
+import type { KvState } from "../../state/kv/mod.ts";
+import type { Index } from "../../consensus/raft/mod.ts";
 import { memoryOf } from "./options.ts";
 
 /** Memory is returned only if this much was freed. Less is not worth a garbage collection. */

@@ -1,6 +1,6 @@
 /** The options of a node. */
 
-import type { Recipients, ScheduledBackupSettings } from "../../backup/mod.ts";
+import type { Recipients, ScheduledBackupSettings } from "../../storage/backup/mod.ts";
 import {
   type Address,
   assert,
@@ -16,9 +16,9 @@ import {
   type SecureEndpoint,
   utf8,
 } from "../../base/mod.ts";
-import type { KeysByNode } from "../../peers/mod.ts";
-import type { KvState, Write } from "../../kv/mod.ts";
-import type { NodeId } from "../../raft/mod.ts";
+import type { KeysByNode } from "../../consensus/peers/mod.ts";
+import type { KvState, Write } from "../../state/kv/mod.ts";
+import type { NodeId } from "../../consensus/raft/mod.ts";
 import type { StartupLoadProgress } from "../../storage/mod.ts";
 
 export type Ports = {

@@ -5,7 +5,7 @@
  */
 
 import { fromUtf8, utf8 } from "../../base/mod.ts";
-import type { PeerMessage } from "../../peers/mod.ts";
+import type { PeerMessage } from "../../consensus/peers/mod.ts";
 
 const IDS = {
   diskReport: 0,

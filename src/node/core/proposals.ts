@@ -8,8 +8,8 @@
  */
 
 import { err, limits, ok, Renewal } from "../../base/mod.ts";
-import type { Outcome } from "../../kv/mod.ts";
-import type { Entry, Index, NodeId, Position, Term } from "../../raft/mod.ts";
+import type { Outcome } from "../../state/kv/mod.ts";
+import type { Entry, Index, NodeId, Position, Term } from "../../consensus/raft/mod.ts";
 import { failures } from "./failures.ts";
 import type { SubmittedCommand } from "./submission.ts";
 import type { Failure } from "./types.ts";

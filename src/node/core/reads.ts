@@ -7,7 +7,7 @@
  */
 
 import { err, Histogram, limits, ok, type Result } from "../../base/mod.ts";
-import type { ConfirmedReads, Index, ReadBatchId } from "../../raft/mod.ts";
+import type { ConfirmedReads, Index, ReadBatchId } from "../../consensus/raft/mod.ts";
 import { failures } from "./failures.ts";
 import type { Failure } from "./types.ts";
 

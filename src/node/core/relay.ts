@@ -5,7 +5,7 @@
  */
 
 import { err, hex, ok, type Result, untilDeadline } from "../../base/mod.ts";
-import type { NodeId } from "../../raft/mod.ts";
+import type { NodeId } from "../../consensus/raft/mod.ts";
 import type { ClusterView } from "./cluster_view.ts";
 import type { NodeContext } from "./context.ts";
 import { encodeNotice } from "./peer_notices.ts";

@@ -29,7 +29,7 @@ import {
   LOG_START,
   type Position,
   type Raft,
-} from "../../raft/mod.ts";
+} from "../../consensus/raft/mod.ts";
 
 const NEXT = {
   /** The log has every applied entry. */

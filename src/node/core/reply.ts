@@ -18,7 +18,7 @@ import {
   pooledBytes,
   type Result,
 } from "../../base/mod.ts";
-import { decodeOutcome, type Outcome, writeOutcome } from "../../kv/mod.ts";
+import { decodeOutcome, type Outcome, writeOutcome } from "../../state/kv/mod.ts";
 import type { Failure, FailureCode } from "./types.ts";
 
 export type ForwardedWriteReply = Result<Outcome, Failure> | "notLeader";

@@ -12,9 +12,9 @@ import type {
   Result,
   Secret,
 } from "../../base/mod.ts";
-import type { Command, KvState, Outcome } from "../../kv/mod.ts";
-import type { KeysByNode, LinkKeyStatus, Links } from "../../peers/mod.ts";
-import type { NodeId } from "../../raft/mod.ts";
+import type { Command, KvState, Outcome } from "../../state/kv/mod.ts";
+import type { KeysByNode, LinkKeyStatus, Links } from "../../consensus/peers/mod.ts";
+import type { NodeId } from "../../consensus/raft/mod.ts";
 import type { WalStatus } from "../../storage/mod.ts";
 import type {
   ListedMember,
@@ -23,7 +23,7 @@ import type {
   MemberView,
   NodeStatus,
   Removal,
-} from "../../wire/mod.ts";
+} from "../../model/wire/mod.ts";
 
 /** A backup in progress: a snapshot of the state, produced as a stream of bytes. */
 export type Backup = {

@@ -7,19 +7,10 @@
  * stores entries, and leads only while no other node can. A restart returns it to service.
  */
 
-import {
-  err,
-  isLinkBroken,
-  leaderAmong,
-  limits,
-  listText,
-  ok,
-  pollUntil,
-  type Result,
-  sleep,
-} from "../../base/mod.ts";
-import { type Index, majority, type NodeId } from "../../raft/mod.ts";
-import type { NodeStatus } from "../../wire/mod.ts";
+import { err, limits, listText, ok, pollUntil, type Result, sleep } from "../../base/mod.ts";
+import { isLinkBroken, leaderAmong } from "../../model/mod.ts";
+import { type Index, majority, type NodeId } from "../../consensus/raft/mod.ts";
+import type { NodeStatus } from "../../model/wire/mod.ts";
 import { checkReadiness, type ClusterView } from "../core/cluster_view.ts";
 import type { Serving } from "../serving/serving.ts";
 import type { LeaderPriority } from "./leader_priority.ts";

@@ -6,9 +6,10 @@
  * timeout, unless it has the default.
  */
 
-import { DEFAULT_LEADER_PRIORITY, isLinkBroken } from "../../base/mod.ts";
-import type { Index, NodeId, Term } from "../../raft/mod.ts";
-import type { NodeStatus } from "../../wire/mod.ts";
+import { DEFAULT_LEADER_PRIORITY } from "../../base/mod.ts";
+import { isLinkBroken } from "../../model/mod.ts";
+import type { Index, NodeId, Term } from "../../consensus/raft/mod.ts";
+import type { NodeStatus } from "../../model/wire/mod.ts";
 import { checkReadiness, type ClusterView } from "../core/cluster_view.ts";
 import type { NodeContext } from "../core/context.ts";
 import { encodeNotice, type NoticeBody } from "../core/peer_notices.ts";

@@ -4,7 +4,7 @@
  */
 
 import { pollUntil, sleep } from "../../base/mod.ts";
-import { majority } from "../../raft/mod.ts";
+import { majority } from "../../consensus/raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { Reads } from "../core/reads.ts";
 import type { Writes } from "../writes/writes.ts";

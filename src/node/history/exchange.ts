@@ -11,8 +11,8 @@ import {
   historySource,
   readPlace,
   writePlace,
-} from "../../kv/mod.ts";
-import type { NodeId } from "../../raft/mod.ts";
+} from "../../state/kv/mod.ts";
+import type { NodeId } from "../../consensus/raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import { encodeHistoryNotice } from "../core/peer_notices.ts";
 

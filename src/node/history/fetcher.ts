@@ -7,9 +7,10 @@
  * discard the last whole history before the first node had fetched it.
  */
 
-import { CHECKPOINT_FORMAT_LEVEL, rareBranch } from "../../base/mod.ts";
-import { ERASURE, historySource, type KvState } from "../../kv/mod.ts";
-import { memberIds, type NodeId } from "../../raft/mod.ts";
+import { rareBranch } from "../../base/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL } from "../../model/mod.ts";
+import { ERASURE, historySource, type KvState } from "../../state/kv/mod.ts";
+import { memberIds, type NodeId } from "../../consensus/raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import { pauseWhenBusy } from "../core/pace.ts";
 import type { Eraser } from "../maintenance/eraser.ts";

@@ -4,9 +4,9 @@
  */
 
 import { ByteReader, ByteWriter, DecodeError } from "../../base/mod.ts";
-import { FormerHistory } from "../../kv/mod.ts";
+import { FormerHistory } from "../../state/kv/mod.ts";
 import { SideFile } from "../../storage/mod.ts";
-import type { ValueStore } from "../../values/mod.ts";
+import type { ValueStore } from "../../state/values/mod.ts";
 import type { NodeOptions } from "../core/options.ts";
 
 export class FormerHistories {

@@ -1,6 +1,6 @@
 /** Keeps the index of the history up to date, in the background. */
 
-import { finishPaced, type KvState } from "../../kv/mod.ts";
+import { finishPaced, type KvState } from "../../state/kv/mod.ts";
 import { rareBranch } from "../../base/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import { pauseWhenBusy } from "../core/pace.ts";

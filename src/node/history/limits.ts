@@ -1,6 +1,7 @@
 /** Limits the age and size of the history, and drops its oldest part before the disk fills. */
 
-import { limits, TIME_CORRECTION_FORMAT_LEVEL } from "../../base/mod.ts";
+import { limits } from "../../base/mod.ts";
+import { TIME_CORRECTION_FORMAT_LEVEL } from "../../model/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import { historyRoomBytes } from "../space/budget.ts";
 import { diskBytesOf, type DiskSpace } from "../space/space.ts";

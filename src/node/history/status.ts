@@ -1,7 +1,7 @@
 /** Reports how far back the history reaches, and why no further. */
 
-import { ERASURE } from "../../kv/mod.ts";
-import type { HistoryStatus } from "../../wire/mod.ts";
+import { ERASURE } from "../../state/kv/mod.ts";
+import type { HistoryStatus } from "../../model/wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { DiskSpace } from "../space/space.ts";
 import type { ClusterTime } from "../time/cluster_time.ts";

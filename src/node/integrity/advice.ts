@@ -1,7 +1,7 @@
 /** Advice for operators, shown when a node must not be restarted with its data directory. */
 
 import { shellWord } from "../../base/mod.ts";
-import type { LogDamage } from "../../raft/mod.ts";
+import type { LogDamage } from "../../consensus/raft/mod.ts";
 import type { NodeOptions } from "../core/options.ts";
 
 export const FORK_RUNBOOK = '"Nodes have different histories" in docs/runbooks.md';

@@ -17,12 +17,13 @@
  * Digests reveal entries that were applied differently, but not values corrupted in memory.
  */
 
-import { DIGEST_FORMAT_LEVEL, type Disk, limits } from "../../base/mod.ts";
-import type { KvState } from "../../kv/mod.ts";
-import type { StateDigest } from "../../peers/mod.ts";
-import { type Index, majority, memberIds, type NodeId } from "../../raft/mod.ts";
+import { type Disk, limits } from "../../base/mod.ts";
+import { DIGEST_FORMAT_LEVEL } from "../../model/mod.ts";
+import type { KvState } from "../../state/kv/mod.ts";
+import type { StateDigest } from "../../consensus/peers/mod.ts";
+import { type Index, majority, memberIds, type NodeId } from "../../consensus/raft/mod.ts";
 import { readMarkerFile, removeMarkerFile, writeMarkerFile } from "../../storage/mod.ts";
-import type { Divergence } from "../../wire/mod.ts";
+import type { Divergence } from "../../model/wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { Serving } from "../serving/serving.ts";
 

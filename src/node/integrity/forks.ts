@@ -8,8 +8,9 @@
  * messages before they reach Raft.
  */
 
-import { EMPTY, limits, listText, TERM_ID_FORMAT_LEVEL } from "../../base/mod.ts";
-import { membersChangedAt, type StoredRegistry } from "../../members/mod.ts";
+import { EMPTY, limits, listText } from "../../base/mod.ts";
+import { TERM_ID_FORMAT_LEVEL } from "../../model/mod.ts";
+import { membersChangedAt, type StoredRegistry } from "../../consensus/members/mod.ts";
 import {
   canBothReachQuorum,
   findFork,
@@ -27,8 +28,8 @@ import {
   TERM_ID_BYTES,
   TERM_STARTS_MAX,
   type TermStart,
-} from "../../raft/mod.ts";
-import type { ForkStatus } from "../../wire/mod.ts";
+} from "../../consensus/raft/mod.ts";
+import type { ForkStatus } from "../../model/wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { Serving } from "../serving/serving.ts";
 import { FORK_RUNBOOK, logForkAdviceText } from "./advice.ts";

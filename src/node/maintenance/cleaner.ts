@@ -3,8 +3,8 @@
  * The cleaner copies the live values out of a mostly dead file, so that the file can be deleted.
  */
 
-import { checkFile, cleanFile, type KvState } from "../../kv/mod.ts";
-import type { ValueFile } from "../../values/mod.ts";
+import { checkFile, cleanFile, type KvState } from "../../state/kv/mod.ts";
+import type { ValueFile } from "../../state/values/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { DiskSpace } from "../space/space.ts";
 import type { Eraser } from "./eraser.ts";

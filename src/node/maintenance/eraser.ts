@@ -8,10 +8,10 @@
  * starts over, and rewrites every value file that has dead bytes at that time.
  */
 
-import { cleanFile, describeUnreadable, ERASURE, type KvState } from "../../kv/mod.ts";
-import type { Index } from "../../raft/mod.ts";
+import { cleanFile, describeUnreadable, ERASURE, type KvState } from "../../state/kv/mod.ts";
+import type { Index } from "../../consensus/raft/mod.ts";
 import { describeWithoutRemedy, DirectoryErasure } from "../../storage/mod.ts";
-import type { ErasureStatus } from "../../wire/mod.ts";
+import type { ErasureStatus } from "../../model/wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { LogRetention } from "../snapshots/retention.ts";
 import type { Snapshots } from "../snapshots/snapshots.ts";

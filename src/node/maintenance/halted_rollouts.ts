@@ -5,7 +5,7 @@
  */
 
 import { concat, EMPTY, hasPrefix, latin1Text, printedKey, utf8 } from "../../base/mod.ts";
-import type { StoredItem } from "../../kv/mod.ts";
+import type { StoredItem } from "../../state/kv/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 
 const UNPROVEN = utf8("unproven");

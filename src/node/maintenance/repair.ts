@@ -8,13 +8,8 @@
  * own CRC-32 have the same checksum.
  */
 
-import {
-  bytesEqual,
-  CHECKPOINT_FORMAT_LEVEL,
-  type Clock,
-  type Hash,
-  sleep,
-} from "../../base/mod.ts";
+import { bytesEqual, type Clock, type Hash, sleep } from "../../base/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL } from "../../model/mod.ts";
 import {
   candidateValues,
   checkFile,
@@ -27,11 +22,17 @@ import {
   type KvState,
   type StoredItem,
   type Unreadable,
-} from "../../kv/mod.ts";
-import type { ValueReply, ValueRequest } from "../../peers/mod.ts";
-import { committedTerm, type Entry, type Index, memberIds, type NodeId } from "../../raft/mod.ts";
+} from "../../state/kv/mod.ts";
+import type { ValueReply, ValueRequest } from "../../consensus/peers/mod.ts";
+import {
+  committedTerm,
+  type Entry,
+  type Index,
+  memberIds,
+  type NodeId,
+} from "../../consensus/raft/mod.ts";
 import { damagedValueError, type ScrubPause } from "../../storage/mod.ts";
-import { type Place, placeName, type ReadPurpose } from "../../values/mod.ts";
+import { type Place, placeName, type ReadPurpose } from "../../state/values/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { StateDigestComparer } from "../integrity/digests.ts";
 import type { Scrubber } from "./scrubber.ts";

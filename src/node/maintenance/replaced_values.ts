@@ -10,7 +10,7 @@
  */
 
 import type { Disk } from "../../base/mod.ts";
-import { type Index, majority } from "../../raft/mod.ts";
+import { type Index, majority } from "../../consensus/raft/mod.ts";
 import { readMarkerFile, removeMarkerFile, writeMarkerFile } from "../../storage/mod.ts";
 import type { Applier } from "../core/applier.ts";
 import type { ClusterView } from "../core/cluster_view.ts";

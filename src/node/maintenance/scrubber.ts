@@ -5,10 +5,10 @@
  */
 
 import { limits } from "../../base/mod.ts";
-import { checkFile, checkHistory } from "../../kv/mod.ts";
-import type { Index } from "../../raft/mod.ts";
+import { checkFile, checkHistory } from "../../state/kv/mod.ts";
+import type { Index } from "../../consensus/raft/mod.ts";
 import { describeWithoutRemedy, type FileDamage, type ScrubPause } from "../../storage/mod.ts";
-import type { DamageStatus } from "../../wire/mod.ts";
+import type { DamageStatus } from "../../model/wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { Snapshots } from "../snapshots/snapshots.ts";
 

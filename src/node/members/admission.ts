@@ -2,16 +2,15 @@
 
 import {
   bytesText,
-  CHECKPOINT_FORMAT_LEVEL,
   hostAndPort,
   isNodeName,
   limits,
   NODE_NAME_RULE,
   type NodeLocation,
-  QUOTA_FORMAT_LEVEL,
   shellWord,
 } from "../../base/mod.ts";
-import type { KvState } from "../../kv/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL, QUOTA_FORMAT_LEVEL } from "../../model/mod.ts";
+import type { KvState } from "../../state/kv/mod.ts";
 import {
   ANY_NODE_NAME,
   type Application,
@@ -20,9 +19,9 @@ import {
   type RegistryChange,
   type StoredInvitation,
   type StoredRegistry,
-} from "../../members/mod.ts";
-import type { ReceivedCall } from "../../peers/mod.ts";
-import type { Member, NodeId } from "../../raft/mod.ts";
+} from "../../consensus/members/mod.ts";
+import type { ReceivedCall } from "../../consensus/peers/mod.ts";
+import type { Member, NodeId } from "../../consensus/raft/mod.ts";
 
 /**
  * A joining node is admitted if it has this share of the required room. The tolerance is needed

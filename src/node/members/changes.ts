@@ -18,17 +18,19 @@ import {
   limits,
   listText,
   locationText,
-  MULTI_INVITE_FORMAT_LEVEL,
   type NodeLocation,
   ok,
   peerAddressOf,
   pollUntil,
-  PROVENANCE_FORMAT_LEVEL,
-  REGISTRY_FORMAT_LEVEL,
   type Result,
   Secret,
   shellWord,
 } from "../../base/mod.ts";
+import {
+  MULTI_INVITE_FORMAT_LEVEL,
+  PROVENANCE_FORMAT_LEVEL,
+  REGISTRY_FORMAT_LEVEL,
+} from "../../model/mod.ts";
 import {
   admissionRecordName,
   ANY_NODE_NAME,
@@ -51,10 +53,10 @@ import {
   SECRET_BYTES,
   type StoredInvitation,
   type StoredRegistry,
-} from "../../members/mod.ts";
-import type { ReceivedCall } from "../../peers/mod.ts";
-import { isVoter, type NodeId } from "../../raft/mod.ts";
-import type { Removal } from "../../wire/mod.ts";
+} from "../../consensus/members/mod.ts";
+import type { ReceivedCall } from "../../consensus/peers/mod.ts";
+import { isVoter, type NodeId } from "../../consensus/raft/mod.ts";
+import type { Removal } from "../../model/wire/mod.ts";
 import { checkReadiness } from "../core/cluster_view.ts";
 import { ownLocation } from "../core/options.ts";
 import { failures } from "../core/failures.ts";

@@ -12,10 +12,9 @@ import {
   type NodeLocation,
   peerAddressOf,
   printableText,
-  REGISTRY_FORMAT_LEVEL,
   type Result,
-  TERM_ID_FORMAT_LEVEL,
 } from "../../base/mod.ts";
+import { REGISTRY_FORMAT_LEVEL, TERM_ID_FORMAT_LEVEL } from "../../model/mod.ts";
 import {
   decodeMemberRpc,
   encodeMemberRpc,
@@ -25,9 +24,9 @@ import {
   type MemberRpcMessage,
   type PastMembershipProof,
   type PeerDiscoveryMessage,
-} from "../../members/mod.ts";
-import type { CallTarget, ReceivedCall } from "../../peers/mod.ts";
-import type { Member, NodeId } from "../../raft/mod.ts";
+} from "../../consensus/members/mod.ts";
+import type { CallTarget, ReceivedCall } from "../../consensus/peers/mod.ts";
+import type { Member, NodeId } from "../../consensus/raft/mod.ts";
 import { ownLocation } from "../core/options.ts";
 import type { ForkedRegistryDetector } from "./foreign_registry.ts";
 import type { DuplicateClusterDetector } from "./other_cluster.ts";

@@ -8,8 +8,9 @@
  * that returns with an empty disk.
  */
 
-import { listText, TERM_ID_FORMAT_LEVEL } from "../../base/mod.ts";
-import { isBootstrapping, majority, memberIds, type NodeId } from "../../raft/mod.ts";
+import { listText } from "../../base/mod.ts";
+import { TERM_ID_FORMAT_LEVEL } from "../../model/mod.ts";
+import { isBootstrapping, majority, memberIds, type NodeId } from "../../consensus/raft/mod.ts";
 import type { MemberParts } from "./parts.ts";
 
 /** A majority waits this long before it founds a cluster, so that a node with data can object. */

@@ -13,8 +13,8 @@ import {
   isAwaitingReadmission,
   type MemberRegistry,
   votersOf,
-} from "../../members/mod.ts";
-import { majority } from "../../raft/mod.ts";
+} from "../../consensus/members/mod.ts";
+import { majority } from "../../consensus/raft/mod.ts";
 import { logForkAdviceText } from "../integrity/advice.ts";
 import type { MemberParts } from "./parts.ts";
 

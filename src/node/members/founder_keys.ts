@@ -9,8 +9,8 @@
  */
 
 import { hex, limits, type PublicKeyBytes } from "../../base/mod.ts";
-import { changeRegistryCommand, entryOf, type RegistryEntry } from "../../members/mod.ts";
-import type { NodeId } from "../../raft/mod.ts";
+import { changeRegistryCommand, entryOf, type RegistryEntry } from "../../consensus/members/mod.ts";
+import type { NodeId } from "../../consensus/raft/mod.ts";
 import { encodeNotice, type NoticeBody } from "../core/peer_notices.ts";
 import { type GrantedAndRevokedKeys, withoutKeys } from "./local_registry.ts";
 import type { MemberParts } from "./parts.ts";

@@ -19,7 +19,7 @@ import {
   type PublicKeyBytes,
   shellWord,
 } from "../../base/mod.ts";
-import type { KvState } from "../../kv/mod.ts";
+import type { KvState } from "../../state/kv/mod.ts";
 import {
   decodeRegistry,
   encodeRegistry,
@@ -35,9 +35,14 @@ import {
   registryFromBackup,
   type StoredRegistry,
   storedRegistry,
-} from "../../members/mod.ts";
-import type { KeysByNode, PeerAddresses } from "../../peers/mod.ts";
-import { findMemberById, type Member, type Membership, type NodeId } from "../../raft/mod.ts";
+} from "../../consensus/members/mod.ts";
+import type { KeysByNode, PeerAddresses } from "../../consensus/peers/mod.ts";
+import {
+  findMemberById,
+  type Member,
+  type Membership,
+  type NodeId,
+} from "../../consensus/raft/mod.ts";
 import { type Identity, SideFile } from "../../storage/mod.ts";
 import type { NodeOptions } from "../core/options.ts";
 

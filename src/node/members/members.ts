@@ -18,16 +18,16 @@ import {
   memberEvents,
   type MemberRpcMessage,
   openInvitations,
-} from "../../members/mod.ts";
-import type { ReceivedCall } from "../../peers/mod.ts";
+} from "../../consensus/members/mod.ts";
+import type { ReceivedCall } from "../../consensus/peers/mod.ts";
 import {
   findMemberById,
   isVoter,
   type Membership,
   type Message,
   type NodeId,
-} from "../../raft/mod.ts";
-import type { ListedMember, MemberEvent, MemberList } from "../../wire/mod.ts";
+} from "../../consensus/raft/mod.ts";
+import type { ListedMember, MemberEvent, MemberList } from "../../model/wire/mod.ts";
 import { MemberChanges } from "./changes.ts";
 import { Discovery } from "./discovery.ts";
 import { BootstrapQuorumPolicy } from "./first_start.ts";

@@ -12,7 +12,7 @@ import {
   type RegistryEntry,
   REVISIONS_SKIPPED,
   votersOf,
-} from "../../members/mod.ts";
+} from "../../consensus/members/mod.ts";
 import {
   findMemberById,
   isBootstrapping,
@@ -20,7 +20,7 @@ import {
   type Member,
   memberIds,
   type NodeId,
-} from "../../raft/mod.ts";
+} from "../../consensus/raft/mod.ts";
 import { clusterId } from "../core/options.ts";
 import type { MemberParts } from "./parts.ts";
 

@@ -9,8 +9,8 @@ import {
   type PublicKeyBytes,
   sleep,
 } from "../../base/mod.ts";
-import type { Write } from "../../kv/mod.ts";
-import { changeRegistryCommand, entryOf, type RegistryEntry } from "../../members/mod.ts";
+import type { Write } from "../../state/kv/mod.ts";
+import { changeRegistryCommand, entryOf, type RegistryEntry } from "../../consensus/members/mod.ts";
 import { ownLocation } from "../core/options.ts";
 import type { MemberParts } from "./parts.ts";
 import { recordUpdater } from "./record_updater.ts";

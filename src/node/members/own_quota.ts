@@ -3,14 +3,10 @@
  * derives the cluster's quota from those of the nodes.
  */
 
-import {
-  CHECKPOINT_FORMAT_LEVEL,
-  type Disk,
-  type Process,
-  QUOTA_FORMAT_LEVEL,
-} from "../../base/mod.ts";
-import { type Quota, setQuotasCommand, type Write } from "../../kv/mod.ts";
-import { hasMember } from "../../members/mod.ts";
+import type { Disk, Process } from "../../base/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL, QUOTA_FORMAT_LEVEL } from "../../model/mod.ts";
+import { type Quota, setQuotasCommand, type Write } from "../../state/kv/mod.ts";
+import { hasMember } from "../../consensus/members/mod.ts";
 import { diskBytesOf } from "../space/space.ts";
 import { memoryOf, type MemorySettings } from "../core/options.ts";
 import type { MemberParts } from "./parts.ts";

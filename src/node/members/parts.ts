@@ -1,7 +1,7 @@
 /** The dependencies that the classes in this folder share. */
 
-import type { NodeId } from "../../raft/mod.ts";
-import type { NodeStatus } from "../../wire/mod.ts";
+import type { NodeId } from "../../consensus/raft/mod.ts";
+import type { NodeStatus } from "../../model/wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { LogForkDetector } from "../integrity/forks.ts";
 import type { Serving } from "../serving/serving.ts";

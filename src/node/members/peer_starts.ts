@@ -5,9 +5,9 @@
  */
 
 import { bytesEqual, ByteWriter, decode, limits } from "../../base/mod.ts";
-import { readU8PrefixedList } from "../../members/mod.ts";
-import type { PeerBootRecord, PeerBootRecordStore } from "../../peers/mod.ts";
-import type { NodeId } from "../../raft/mod.ts";
+import { readU8PrefixedList } from "../../consensus/members/mod.ts";
+import type { PeerBootRecord, PeerBootRecordStore } from "../../consensus/peers/mod.ts";
+import type { NodeId } from "../../consensus/raft/mod.ts";
 import { SideFile } from "../../storage/mod.ts";
 import type { NodeOptions } from "../core/options.ts";
 

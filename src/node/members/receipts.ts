@@ -19,10 +19,10 @@ import {
   NetworkError,
   type PublicKeyBytes,
   type Result,
-  TERM_ID_FORMAT_LEVEL,
   utf8,
 } from "../../base/mod.ts";
-import { RecordTable, type Write } from "../../kv/mod.ts";
+import { TERM_ID_FORMAT_LEVEL } from "../../model/mod.ts";
+import { RecordTable, type Write } from "../../state/kv/mod.ts";
 import {
   entryOf,
   type MemberRegistry,
@@ -30,9 +30,14 @@ import {
   readMembershipProof,
   registryRevisionCheck,
   writeMembershipProof,
-} from "../../members/mod.ts";
-import { call, type CallTarget, KeyedTransport, type ReceivedCall } from "../../peers/mod.ts";
-import { isVoter } from "../../raft/mod.ts";
+} from "../../consensus/members/mod.ts";
+import {
+  call,
+  type CallTarget,
+  KeyedTransport,
+  type ReceivedCall,
+} from "../../consensus/peers/mod.ts";
+import { isVoter } from "../../consensus/raft/mod.ts";
 import type { MemberParts } from "./parts.ts";
 import { recordUpdater } from "./record_updater.ts";
 

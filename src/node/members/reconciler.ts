@@ -4,8 +4,9 @@
  * the next leader continues where this one stops.
  */
 
-import { limits, PROVENANCE_FORMAT_LEVEL, REGISTRY_FORMAT_LEVEL } from "../../base/mod.ts";
-import { type Command, raiseLevelCommand } from "../../kv/mod.ts";
+import { limits } from "../../base/mod.ts";
+import { PROVENANCE_FORMAT_LEVEL, REGISTRY_FORMAT_LEVEL } from "../../model/mod.ts";
+import { type Command, raiseLevelCommand } from "../../state/kv/mod.ts";
 import {
   changeRegistryCommand,
   deriveUniqueClusterId,
@@ -20,7 +21,7 @@ import {
   registryFromBackup,
   replacesOldCluster,
   type StoredRegistry,
-} from "../../members/mod.ts";
+} from "../../consensus/members/mod.ts";
 import {
   findMemberById,
   type Index,
@@ -30,8 +31,8 @@ import {
   type Member,
   memberIds,
   type NodeId,
-} from "../../raft/mod.ts";
-import type { NodeStatus } from "../../wire/mod.ts";
+} from "../../consensus/raft/mod.ts";
+import type { NodeStatus } from "../../model/wire/mod.ts";
 import { checkReadiness } from "../core/cluster_view.ts";
 import type { MemberParts } from "./parts.ts";
 

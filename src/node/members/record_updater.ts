@@ -1,7 +1,7 @@
 /** Lets a node keep a replicated record about itself up to date, with one command at a time. */
 
 import { limits } from "../../base/mod.ts";
-import type { Write } from "../../kv/mod.ts";
+import type { Write } from "../../state/kv/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 
 /** The retry delay when the cluster has too many records. Each attempt costs a log entry. */

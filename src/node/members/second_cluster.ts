@@ -3,23 +3,22 @@
 import {
   bytesEqual,
   isSameLocation,
-  LEVELS,
   limits,
   listText,
   NetworkError,
   peerAddressOf,
-  REGISTRY_FORMAT_LEVEL,
   shellWord,
 } from "../../base/mod.ts";
+import { LEVELS, REGISTRY_FORMAT_LEVEL } from "../../model/mod.ts";
 import {
   encodeMemberRpc,
   entryOf,
   type RegistryEntry,
   type StoredRegistry,
   votersOf,
-} from "../../members/mod.ts";
-import { call, KeyedTransport, PlainTransport } from "../../peers/mod.ts";
-import { isVoter, majority, type Membership, type NodeId } from "../../raft/mod.ts";
+} from "../../consensus/members/mod.ts";
+import { call, KeyedTransport, PlainTransport } from "../../consensus/peers/mod.ts";
+import { isVoter, majority, type Membership, type NodeId } from "../../consensus/raft/mod.ts";
 import type { Identity } from "../../storage/mod.ts";
 import { type NodeOptions, ownLocation } from "../core/options.ts";
 

@@ -12,7 +12,7 @@ import {
   type Result,
   untilDeadline,
 } from "../../base/mod.ts";
-import type { NodeId } from "../../raft/mod.ts";
+import type { NodeId } from "../../consensus/raft/mod.ts";
 import { ownLocation, type Seed } from "../core/options.ts";
 import type { MemberParts } from "./parts.ts";
 

@@ -13,14 +13,14 @@ import {
   ok,
   type Result,
 } from "../../base/mod.ts";
-import { imageBlocks, imageBlockSizes, UnreadableError } from "../../kv/mod.ts";
+import { imageBlocks, imageBlockSizes, UnreadableError } from "../../state/kv/mod.ts";
 import {
   describeWithoutRemedy,
   snapshotFileBytes,
   type SnapshotReader,
   SnapshotStream,
 } from "../../storage/mod.ts";
-import type { ValueStore } from "../../values/mod.ts";
+import type { ValueStore } from "../../state/values/mod.ts";
 
 type Ports = { readonly hash: Hash; readonly clock: Clock; readonly values: ValueStore };
 

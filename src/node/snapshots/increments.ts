@@ -5,8 +5,8 @@
  */
 
 import { lengthOf, limits } from "../../base/mod.ts";
-import type { KvState } from "../../kv/mod.ts";
-import type { SnapshotRef } from "../../raft/mod.ts";
+import type { KvState } from "../../state/kv/mod.ts";
+import type { SnapshotRef } from "../../consensus/raft/mod.ts";
 import type { SnapshotStore } from "../../storage/mod.ts";
 import { type Applier, replayCostOf } from "../core/applier.ts";
 import type { NodeContext } from "../core/context.ts";

@@ -9,7 +9,7 @@
  */
 
 import { limits } from "../../base/mod.ts";
-import type { Entry, Index } from "../../raft/mod.ts";
+import type { Entry, Index } from "../../consensus/raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { Snapshots } from "./snapshots.ts";
 

@@ -3,9 +3,10 @@
  * has no peer that could supply a damaged value, so its log has the only other copy.
  */
 
-import { CHECKPOINT_FORMAT_LEVEL, pollUntil } from "../../base/mod.ts";
-import { checkWritten } from "../../kv/mod.ts";
-import type { Index } from "../../raft/mod.ts";
+import { pollUntil } from "../../base/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL } from "../../model/mod.ts";
+import { checkWritten } from "../../state/kv/mod.ts";
+import type { Index } from "../../consensus/raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 
 const POLL_MS = 20;

@@ -2,7 +2,6 @@
 
 import {
   assert,
-  CHECKPOINT_FORMAT_LEVEL,
   limits,
   ok,
   pollUntil,
@@ -10,7 +9,8 @@ import {
   type Result,
   untilDeadline,
 } from "../../base/mod.ts";
-import type { Index } from "../../raft/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL } from "../../model/mod.ts";
+import type { Index } from "../../consensus/raft/mod.ts";
 import { describeStorageError, type StorageError } from "../../storage/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { ClusterRoom } from "../space/cluster_room.ts";

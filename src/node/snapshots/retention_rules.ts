@@ -19,7 +19,7 @@
  * `retention.ts` applies these rules, and nothing else deletes the log.
  */
 
-import type { Index } from "../../raft/mod.ts";
+import type { Index } from "../../consensus/raft/mod.ts";
 import type { DiskSpace } from "../space/space.ts";
 
 /**

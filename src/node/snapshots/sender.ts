@@ -12,8 +12,8 @@ import {
   type Result,
   type Timer,
 } from "../../base/mod.ts";
-import type { InstallSnapshotMessage, NodeId } from "../../raft/mod.ts";
-import type { SnapshotAck, SnapshotChunk } from "../../peers/mod.ts";
+import type { InstallSnapshotMessage, NodeId } from "../../consensus/raft/mod.ts";
+import type { SnapshotAck, SnapshotChunk } from "../../consensus/peers/mod.ts";
 import {
   describeWithoutRemedy,
   type SnapshotReader,

@@ -4,7 +4,6 @@
  */
 
 import {
-  CHECKPOINT_FORMAT_LEVEL,
   DiskError,
   err,
   limits,
@@ -13,7 +12,8 @@ import {
   type Result,
   sleep,
 } from "../../base/mod.ts";
-import { type Index, memberIds, type SnapshotRef } from "../../raft/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL } from "../../model/mod.ts";
+import { type Index, memberIds, type SnapshotRef } from "../../consensus/raft/mod.ts";
 import {
   describeWithoutRemedy,
   type LogPart,

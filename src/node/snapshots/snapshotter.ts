@@ -5,7 +5,6 @@
  */
 
 import {
-  CHECKPOINT_FORMAT_LEVEL,
   type Clock,
   err,
   Histogram,
@@ -15,8 +14,9 @@ import {
   ok,
   type Result,
 } from "../../base/mod.ts";
-import { imageBlocks, type SnapshotData, UnreadableError } from "../../kv/mod.ts";
-import type { SnapshotRef } from "../../raft/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL } from "../../model/mod.ts";
+import { imageBlocks, type SnapshotData, UnreadableError } from "../../state/kv/mod.ts";
+import type { SnapshotRef } from "../../consensus/raft/mod.ts";
 import {
   damagedValueError,
   describeWithoutRemedy,

@@ -1,6 +1,11 @@
 /** Decides which of this node's snapshots a follower gets. `sender.ts` sends it. */
 
-import { type Index, type InstallSnapshotMessage, isVoter, type NodeId } from "../../raft/mod.ts";
+import {
+  type Index,
+  type InstallSnapshotMessage,
+  isVoter,
+  type NodeId,
+} from "../../consensus/raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { ClusterRoom } from "../space/cluster_room.ts";
 import { SnapshotSender } from "./sender.ts";

@@ -7,7 +7,7 @@
  * (`admission/`) before the disks fill.
  */
 
-import { type Index, majority, type NodeId, type Term } from "../../raft/mod.ts";
+import { type Index, majority, type NodeId, type Term } from "../../consensus/raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { NoticeBody } from "../core/peer_notices.ts";
 import { fits } from "./budget.ts";

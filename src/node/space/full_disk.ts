@@ -10,7 +10,7 @@
  * the leader's entries. It also reports its room to the leader (`cluster_room.ts`).
  */
 
-import type { Index } from "../../raft/mod.ts";
+import type { Index } from "../../consensus/raft/mod.ts";
 import { fromDiskError, type StorageError } from "../../storage/mod.ts";
 import type { Applier } from "../core/applier.ts";
 import type { NodeContext } from "../core/context.ts";

@@ -1,7 +1,7 @@
 /** Estimates the disk space for commands that this leader has admitted, but not yet applied. */
 
 import type { Clock } from "../../base/mod.ts";
-import type { Index } from "../../raft/mod.ts";
+import type { Index } from "../../consensus/raft/mod.ts";
 import type { Proposals } from "../core/proposals.ts";
 import { COPIES } from "./budget.ts";
 

@@ -4,7 +4,8 @@
  * the disk fills.
  */
 
-import { CHECKPOINT_FORMAT_LEVEL, type Disk, DiskError, rareBranch } from "../../base/mod.ts";
+import { type Disk, DiskError, rareBranch } from "../../base/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL } from "../../model/mod.ts";
 import {
   describeStorageError,
   SPARE_STEP_BYTES,

@@ -3,26 +3,30 @@
 import {
   EMPTY,
   err,
-  LEVELS,
   limits,
   listenFailureText,
   type Log,
   NetworkError,
   ok,
   peerAddressOf,
-  REGISTRY_FORMAT_LEVEL,
   type Result,
   shellWord,
 } from "../../base/mod.ts";
-import { entryOf, registryFromBackup, type StoredRegistry } from "../../members/mod.ts";
-import { KeyedTransport, Links, PlainTransport, type Transport } from "../../peers/mod.ts";
+import { LEVELS, REGISTRY_FORMAT_LEVEL } from "../../model/mod.ts";
+import { entryOf, registryFromBackup, type StoredRegistry } from "../../consensus/members/mod.ts";
+import {
+  KeyedTransport,
+  Links,
+  PlainTransport,
+  type Transport,
+} from "../../consensus/peers/mod.ts";
 import {
   decodeMembership,
   isBootstrapping,
   isVoter,
   type Membership,
   type NodeId,
-} from "../../raft/mod.ts";
+} from "../../consensus/raft/mod.ts";
 import {
   type DataDirectory,
   describeStorageError,

@@ -1,8 +1,8 @@
 /** Loads the state from the snapshot when a node starts, and reports the progress of recovery. */
 
 import { err, ok, rareBranch, type Result } from "../../base/mod.ts";
-import { loadIncrement } from "../../kv/mod.ts";
-import type { Entry, Position, SnapshotRef } from "../../raft/mod.ts";
+import { loadIncrement } from "../../state/kv/mod.ts";
+import type { Entry, Position, SnapshotRef } from "../../consensus/raft/mod.ts";
 import {
   describeWithoutRemedy,
   type RecoveryLoader,

@@ -6,7 +6,7 @@
  * (`time_correction.ts`), but not a deletion. So recent jumps do not count as age.
  */
 
-import { recentClockJumpsTotalMs, type TimeJump } from "../../kv/mod.ts";
+import { recentClockJumpsTotalMs, type TimeJump } from "../../state/kv/mod.ts";
 
 /**
  * The input for computing ages: `nowMs` is the present cluster time or a lower bound of it, and

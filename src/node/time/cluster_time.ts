@@ -16,10 +16,11 @@
  * Invariant N8: cluster time is never behind the time of a command that this node has applied.
  */
 
-import { assert, TIME_CORRECTION_FORMAT_LEVEL } from "../../base/mod.ts";
-import { recordTimeJumpCommand, type TimeJump, type Write } from "../../kv/mod.ts";
-import { majority, type NodeId } from "../../raft/mod.ts";
-import type { NodeStatus } from "../../wire/mod.ts";
+import { assert } from "../../base/mod.ts";
+import { TIME_CORRECTION_FORMAT_LEVEL } from "../../model/mod.ts";
+import { recordTimeJumpCommand, type TimeJump, type Write } from "../../state/kv/mod.ts";
+import { majority, type NodeId } from "../../consensus/raft/mod.ts";
+import type { NodeStatus } from "../../model/wire/mod.ts";
 import type { ClusterView } from "../core/cluster_view.ts";
 import type { NodeContext } from "../core/context.ts";
 import { certainAgeMs } from "./age.ts";

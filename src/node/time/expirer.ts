@@ -9,7 +9,7 @@
  */
 
 import { limits } from "../../base/mod.ts";
-import type { Command, LeaseId } from "../../kv/mod.ts";
+import type { Command, LeaseId } from "../../state/kv/mod.ts";
 import { LeaseGrace, type LeaseGraceContext } from "./lease_grace.ts";
 import type { TimeCorrection } from "./time_correction.ts";
 

@@ -20,8 +20,9 @@
  * renewed since a node became unreachable.
  */
 
-import { limits, TIME_CORRECTION_FORMAT_LEVEL } from "../../base/mod.ts";
-import { type Lease, SettingRecord, type Write } from "../../kv/mod.ts";
+import { limits } from "../../base/mod.ts";
+import { TIME_CORRECTION_FORMAT_LEVEL } from "../../model/mod.ts";
+import { type Lease, SettingRecord, type Write } from "../../state/kv/mod.ts";
 import { RESTING_TICKS_MAX } from "../core/ticker.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { Serving } from "../serving/serving.ts";

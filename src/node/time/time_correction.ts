@@ -14,7 +14,7 @@
  */
 
 import { err, limits, ok, pollUntil, type Result, sleep } from "../../base/mod.ts";
-import { correctTimeCommand, recentClockJumpsTotalMs } from "../../kv/mod.ts";
+import { correctTimeCommand, recentClockJumpsTotalMs } from "../../state/kv/mod.ts";
 import type { ClusterView } from "../core/cluster_view.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { Failure } from "../core/types.ts";

@@ -10,8 +10,8 @@
  */
 
 import { BoundedQueue, err, Histogram, limits, Renewal } from "../../base/mod.ts";
-import type { ForwardedCommands } from "../../peers/mod.ts";
-import type { NodeId } from "../../raft/mod.ts";
+import type { ForwardedCommands } from "../../consensus/peers/mod.ts";
+import type { NodeId } from "../../consensus/raft/mod.ts";
 import { failures } from "../core/failures.ts";
 import { decodeReply } from "../core/reply.ts";
 import type { SubmittedCommand } from "../core/submission.ts";

@@ -10,9 +10,9 @@ import {
   encodeCommand,
   type Outcome,
   setCommandTimestamp,
-} from "../../kv/mod.ts";
-import type { ForwardedCommands, ForwardReply } from "../../peers/mod.ts";
-import type { NodeId } from "../../raft/mod.ts";
+} from "../../state/kv/mod.ts";
+import type { ForwardedCommands, ForwardReply } from "../../consensus/peers/mod.ts";
+import type { NodeId } from "../../consensus/raft/mod.ts";
 import type { LeaderAdmission } from "../admission/leader.ts";
 import type { NodeContext } from "../core/context.ts";
 import { failures } from "../core/failures.ts";

@@ -14,7 +14,7 @@ import {
   type Result,
   u32At,
 } from "../../base/mod.ts";
-import type { Index, RecoveredLog } from "../../raft/mod.ts";
+import type { Index, RecoveredLog } from "../../consensus/raft/mod.ts";
 import {
   deriveClusterId,
   type Identity,

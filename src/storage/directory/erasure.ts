@@ -4,8 +4,8 @@
  */
 
 import { type Disk, type Result, utf8 } from "../../base/mod.ts";
-import type { Index } from "../../raft/mod.ts";
-import { valueFileNumber } from "../../values/mod.ts";
+import type { Index } from "../../consensus/raft/mod.ts";
+import { valueFileNumber } from "../../state/values/mod.ts";
 import { type StorageError, tryDisk, tryDiskAsync } from "../format/errors.ts";
 import { SUBFOLDERS } from "./initialise.ts";
 import { rewriteSmallFile } from "../format/segment.ts";

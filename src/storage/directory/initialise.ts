@@ -3,16 +3,9 @@
  * never been used, and an interrupted initialisation can be repeated from the start.
  */
 
-import {
-  type Disk,
-  DiskError,
-  type DiskLock,
-  EPOCH_FORMAT_LEVEL,
-  err,
-  LEVELS,
-  type Result,
-} from "../../base/mod.ts";
-import { LOG_START, type Membership } from "../../raft/mod.ts";
+import { type Disk, DiskError, type DiskLock, err, type Result } from "../../base/mod.ts";
+import { EPOCH_FORMAT_LEVEL, LEVELS } from "../../model/mod.ts";
+import { LOG_START, type Membership } from "../../consensus/raft/mod.ts";
 import { type StorageError, storageError, tryDisk } from "../format/errors.ts";
 import { FrameWriter } from "../format/frame.ts";
 import { deriveClusterId, identityBytes, identityPath, NO_EPOCH } from "../files/identity.ts";

@@ -5,7 +5,7 @@
  */
 
 import { bytesEqual, err, ok, type Result } from "../../base/mod.ts";
-import { encodeMembership, type Membership, type SnapshotRef } from "../../raft/mod.ts";
+import { encodeMembership, type Membership, type SnapshotRef } from "../../consensus/raft/mod.ts";
 import type { DirectoryRef } from "../files/directory_ref.ts";
 import { type StorageError, storageError, tryDisk, tryDiskAsync } from "../format/errors.ts";
 import { deriveClusterId, identityPath, readIdentity } from "../files/identity.ts";

@@ -3,18 +3,9 @@
  * It is one frame, which is always replaced as a whole, with the boot counter as its sequence.
  */
 
-import {
-  ByteWriter,
-  decode,
-  type Disk,
-  EPOCH_FORMAT_LEVEL,
-  err,
-  type Hash,
-  LEVELS,
-  ok,
-  type Result,
-} from "../../base/mod.ts";
-import type { NodeId } from "../../raft/mod.ts";
+import { ByteWriter, decode, type Disk, err, type Hash, ok, type Result } from "../../base/mod.ts";
+import { EPOCH_FORMAT_LEVEL, LEVELS } from "../../model/mod.ts";
+import type { NodeId } from "../../consensus/raft/mod.ts";
 import { type StorageError, storageError, tryDisk } from "../format/errors.ts";
 import { FrameWriter, parseFrame } from "../format/frame.ts";
 import { ID_BYTES, readOwner, writeOwner } from "../format/segment.ts";

@@ -4,7 +4,7 @@
  */
 
 import { DiskError, err, ok, type Result } from "../../base/mod.ts";
-import { describeUnreadable, type Unreadable } from "../../values/mod.ts";
+import { describeUnreadable, type Unreadable } from "../../state/values/mod.ts";
 
 export type StorageErrorCode =
   /** Another process holds the lock of the data directory. */

@@ -12,7 +12,8 @@
  * as written. If more sectors read as zeros, some never reached the device.
  */
 
-import { assert, ByteWriter, concat, crc32Of, type Hash, LEVELS, limits } from "../../base/mod.ts";
+import { assert, ByteWriter, concat, crc32Of, type Hash, limits } from "../../base/mod.ts";
+import { LEVELS } from "../../model/mod.ts";
 
 export const HEADER_BYTES = 32;
 const SECTOR_BYTES = 512;

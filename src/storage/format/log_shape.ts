@@ -4,7 +4,7 @@
  */
 
 import { assert, err, ok, type Result } from "../../base/mod.ts";
-import type { HardState, Index, Position, SnapshotRef, Term } from "../../raft/mod.ts";
+import type { HardState, Index, Position, SnapshotRef, Term } from "../../consensus/raft/mod.ts";
 import type { LogRecord } from "./records.ts";
 
 /** The state of the log at the start of a segment, so that earlier segments can be deleted. */

@@ -21,7 +21,7 @@ import {
   type SnapshotRef,
   writeEntry,
   writeSnapshotRef,
-} from "../../raft/mod.ts";
+} from "../../consensus/raft/mod.ts";
 
 export type LogRecord =
   | { readonly kind: "hard"; readonly hard: HardState }

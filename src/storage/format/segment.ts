@@ -23,7 +23,7 @@ import {
   readSnapshotRef,
   writePosition,
   writeSnapshotRef,
-} from "../../raft/mod.ts";
+} from "../../consensus/raft/mod.ts";
 import type { FrameWriter } from "./frame.ts";
 import type { LogState } from "./log_shape.ts";
 import { readHardState, writeHardState } from "./records.ts";

@@ -21,8 +21,8 @@ import {
   readSnapshotRef,
   type SnapshotRef,
   writeSnapshotRef,
-} from "../../raft/mod.ts";
-import type { FileExtent } from "../../values/mod.ts";
+} from "../../consensus/raft/mod.ts";
+import type { FileExtent } from "../../state/values/mod.ts";
 import { type StorageError, storageError, tryDisk } from "./errors.ts";
 import {
   type Frame,

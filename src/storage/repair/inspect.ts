@@ -16,8 +16,14 @@ import {
   type Result,
   utf8,
 } from "../../base/mod.ts";
-import type { Entry, HardState, Membership, Position, SnapshotRef } from "../../raft/mod.ts";
-import { type FileExtent, valueFileName } from "../../values/mod.ts";
+import type {
+  Entry,
+  HardState,
+  Membership,
+  Position,
+  SnapshotRef,
+} from "../../consensus/raft/mod.ts";
+import { type FileExtent, valueFileName } from "../../state/values/mod.ts";
 import { describeStorageError, type StorageError, tryDisk } from "../format/errors.ts";
 import type { Frame } from "../format/frame.ts";
 import { identityPath, readIdentity } from "../files/identity.ts";

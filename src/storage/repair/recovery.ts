@@ -13,8 +13,8 @@ import {
   ok,
   type Result,
 } from "../../base/mod.ts";
-import type { Entry, Position, RecoveredLog, SnapshotRef } from "../../raft/mod.ts";
-import { ValueStore } from "../../values/mod.ts";
+import type { Entry, Position, RecoveredLog, SnapshotRef } from "../../consensus/raft/mod.ts";
+import { ValueStore } from "../../state/values/mod.ts";
 import {
   findDecisionRow,
   LOG_END_RECOVERY_RULES,

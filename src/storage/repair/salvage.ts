@@ -4,7 +4,8 @@
  * outcome may depend on the lost one. Nothing is changed.
  */
 
-import { bytesEqual, type DiskFile, EMPTY, err, LEVELS, ok, type Result } from "../../base/mod.ts";
+import { bytesEqual, type DiskFile, EMPTY, err, ok, type Result } from "../../base/mod.ts";
+import { LEVELS } from "../../model/mod.ts";
 import {
   committedTerm,
   type Entry,
@@ -15,7 +16,7 @@ import {
   type RecoveredLog,
   type SnapshotRef,
   type Term,
-} from "../../raft/mod.ts";
+} from "../../consensus/raft/mod.ts";
 import { type Identity, identityPath, NO_EPOCH, readIdentity } from "../files/identity.ts";
 import { type StorageError, storageError, tryDisk } from "../format/errors.ts";
 import {

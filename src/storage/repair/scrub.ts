@@ -4,7 +4,7 @@
  */
 
 import { type Disk, type DiskFile, type Hash, limits } from "../../base/mod.ts";
-import type { Position } from "../../raft/mod.ts";
+import type { Position } from "../../consensus/raft/mod.ts";
 import type { Segment } from "../wal/entry_reader.ts";
 import { type StorageError, storageError, tryDisk, tryDiskAsync } from "../format/errors.ts";
 import type { RepairableFile } from "../files/repairable_file.ts";

@@ -1,7 +1,7 @@
 /** Reads the data directory of a stopped node, for a recovery. Nothing in it is changed. */
 
 import { err, ok, type Result } from "../../base/mod.ts";
-import type { RecoveredLog, SnapshotRef } from "../../raft/mod.ts";
+import type { RecoveredLog, SnapshotRef } from "../../consensus/raft/mod.ts";
 import { type Identity, identityPath, readIdentity } from "../files/identity.ts";
 import { incompleteIndexes, readMarkerFile } from "../files/marker_files.ts";
 import { type StorageError, storageError, tryDisk } from "../format/errors.ts";

@@ -7,7 +7,7 @@
  */
 
 import type { Result } from "../../base/mod.ts";
-import type { Index, Position, SnapshotRef } from "../../raft/mod.ts";
+import type { Index, Position, SnapshotRef } from "../../consensus/raft/mod.ts";
 import { type StorageError, tryDisk } from "../format/errors.ts";
 import { TEMP_SUFFIX } from "../format/segment.ts";
 import { snapshotName, snapshotPosition } from "../format/snapshot_file.ts";

@@ -9,7 +9,7 @@ import {
   ok,
   type Result,
 } from "../../base/mod.ts";
-import type { Position, SnapshotRef } from "../../raft/mod.ts";
+import type { Position, SnapshotRef } from "../../consensus/raft/mod.ts";
 import { type StorageError, storageError, tryDisk } from "../format/errors.ts";
 import type { SnapshotContext } from "./context.ts";
 import { SnapshotDecoder, type SnapshotHead, type SnapshotPart } from "../format/snapshot_file.ts";

@@ -5,7 +5,7 @@
  */
 
 import { assert, type DiskFile, err, ok, type Result } from "../../base/mod.ts";
-import type { SnapshotRef } from "../../raft/mod.ts";
+import type { SnapshotRef } from "../../consensus/raft/mod.ts";
 import { type StorageError, storageError, tryDisk, tryDiskAsync } from "../format/errors.ts";
 import type { SnapshotContext } from "./context.ts";
 import { type SnapshotHead, snapshotName } from "../format/snapshot_file.ts";

@@ -10,8 +10,8 @@ import {
   isSnapshotOfForkedLog,
   type Position,
   type SnapshotRef,
-} from "../../raft/mod.ts";
-import { type FileExtent, type ValueFile, ValueStore } from "../../values/mod.ts";
+} from "../../consensus/raft/mod.ts";
+import { type FileExtent, type ValueFile, ValueStore } from "../../state/values/mod.ts";
 import { type StorageError, storageError, tryDisk, tryDiskAsync } from "../format/errors.ts";
 import type { SnapshotContext } from "./context.ts";
 import { type SnapshotHead, snapshotName, snapshotPosition } from "../format/snapshot_file.ts";

@@ -6,7 +6,7 @@
  */
 
 import { assert, invariant, limits } from "../../base/mod.ts";
-import type { Index, LogWrite } from "../../raft/mod.ts";
+import type { Index, LogWrite } from "../../consensus/raft/mod.ts";
 import type { FrameWriter } from "../format/frame.ts";
 import type { LogMetadata } from "../format/log_shape.ts";
 import {

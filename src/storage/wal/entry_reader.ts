@@ -5,7 +5,7 @@
  */
 
 import { type Disk, err, type Hash, limits, ok, type Result } from "../../base/mod.ts";
-import type { Entry, Index, ReadPurpose, Term } from "../../raft/mod.ts";
+import type { Entry, Index, ReadPurpose, Term } from "../../consensus/raft/mod.ts";
 import { type StorageError, storageError, tryDisk } from "../format/errors.ts";
 import { ALIGNMENT, frameBytes, parseFrame, parseHeader } from "../format/frame.ts";
 import { readRecords } from "../format/records.ts";

@@ -7,7 +7,7 @@
  */
 
 import type { Result } from "../../base/mod.ts";
-import type { Entry, EvictedEntries, Index, Position, Term } from "../../raft/mod.ts";
+import type { Entry, EvictedEntries, Index, Position, Term } from "../../consensus/raft/mod.ts";
 import { LogMetadata, type LogState } from "../format/log_shape.ts";
 import { type LogRecord, readRecords } from "../format/records.ts";
 

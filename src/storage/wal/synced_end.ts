@@ -8,7 +8,7 @@
  */
 
 import { bytesEqual, ByteWriter, decode, ok, type Result } from "../../base/mod.ts";
-import type { Index } from "../../raft/mod.ts";
+import type { Index } from "../../consensus/raft/mod.ts";
 import type { DirectoryRefWithHash } from "../files/directory_ref.ts";
 import { type StorageError, tryDiskAsync } from "../format/errors.ts";
 import { type DataFileOwner, ID_BYTES, rewriteSmallFile } from "../format/segment.ts";

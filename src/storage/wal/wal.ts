@@ -15,7 +15,7 @@ import {
   limits,
   type Result,
 } from "../../base/mod.ts";
-import type { Entry, Index, LogWrite, ReadPurpose, Term } from "../../raft/mod.ts";
+import type { Entry, Index, LogWrite, ReadPurpose, Term } from "../../consensus/raft/mod.ts";
 import type { Identity } from "../files/identity.ts";
 import { fromDiskError, type StorageError } from "../format/errors.ts";
 import { type FramePieces, FrameWriter, splitFrame } from "../format/frame.ts";

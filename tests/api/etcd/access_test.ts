@@ -1,7 +1,7 @@
 /** Whoever may not read an item learns nothing of it, and whoever may not write it cannot change it. */
 
 import assert from "node:assert/strict";
-import { parsePolicy } from "../../../src/access/mod.ts";
+import { parsePolicy } from "../../../src/model/access/mod.ts";
 import { gate, type Harness, request } from "../support.ts";
 import { ALL, bytes, type EtcdClient, etcdTest, type Input, text } from "./support.ts";
 import { itemIn } from "../../support/state.ts";

@@ -1,9 +1,9 @@
 /** Requests of etcd's API that are large: streamed ranges, deletes, transactions and snapshots. */
 
 import assert from "node:assert/strict";
-import { checkBackup } from "../../../src/backup/mod.ts";
+import { checkBackup } from "../../../src/storage/backup/mod.ts";
 import { concat, limits, ok, sleep } from "../../../src/base/mod.ts";
-import { nativeHash } from "../../../src/platform/mod.ts";
+import { nativeHash } from "../../../src/server/platform/mod.ts";
 import { valueOf } from "../../support/value_of.ts";
 import { withLimits } from "../../support/with_limits.ts";
 import { type Harness, request } from "../support.ts";

@@ -1,10 +1,10 @@
 /** The services Lock and Election. The differential test compares their usual answers with etcd. */
 
 import assert from "node:assert/strict";
-import { parsePolicy } from "../../../src/access/mod.ts";
+import { parsePolicy } from "../../../src/model/access/mod.ts";
 import { err, sleep } from "../../../src/base/mod.ts";
-import type { Step } from "../../../src/kv/mod.ts";
-import { put } from "../../kv/level_4_samples.ts";
+import type { Step } from "../../../src/state/kv/mod.ts";
+import { put } from "../../state/kv/level_4_samples.ts";
 import { type Harness, request } from "../support.ts";
 import { bytes, type EtcdClient, etcdTest, text } from "./support.ts";
 

@@ -1,8 +1,8 @@
 /** Watches that resume at a revision which has left the history. */
 
 import assert from "node:assert/strict";
-import { QuietSpans } from "../../../src/service/watch/quiet_spans.ts";
-import { nativeHash } from "../../../src/platform/mod.ts";
+import { QuietSpans } from "../../../src/api/service/watch/quiet_spans.ts";
+import { nativeHash } from "../../../src/server/platform/mod.ts";
 import { Http2Client } from "../http2/client.ts";
 import type { Harness } from "../support.ts";
 import { bytes, EtcdClient, etcdTest, type Input, text } from "./support.ts";

@@ -11,7 +11,8 @@ import {
 } from "../../../src/api/http2/frames.ts";
 import { decodeMessage, encodeMessage } from "../../../src/api/protobuf/codec.ts";
 import type { Decoded, Encodable, Schema } from "../../../src/api/protobuf/schema.ts";
-import { concat, latin1Bytes, latin1Text, LEVELS } from "../../../src/base/mod.ts";
+import { concat, latin1Bytes, latin1Text } from "../../../src/base/mod.ts";
+import { LEVELS } from "../../../src/model/mod.ts";
 import { type Answer, type Http2Client, http2Test } from "../http2/client.ts";
 import type { Harness, Options } from "../support.ts";
 

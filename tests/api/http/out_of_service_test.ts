@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { type Arrival, REBALANCE_MS, treatmentOf } from "../../../src/api/http/out_of_service.ts";
-import { OPERATOR_ROLE } from "../../../src/service/mod.ts";
+import { OPERATOR_ROLE } from "../../../src/api/service/mod.ts";
 
 type Client = {
   readonly route?: Partial<Arrival["route"]>;

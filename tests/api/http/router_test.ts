@@ -6,7 +6,7 @@ import type { Request } from "../../../src/api/http/request.ts";
 import { HttpCounters } from "../../../src/api/http/counters.ts";
 import { Router } from "../../../src/api/http/router.ts";
 import { routes } from "../../../src/api/mod.ts";
-import { openAccess } from "../../../src/service/access.ts";
+import { openAccess } from "../../../src/api/service/access.ts";
 import {
   type Access,
   type Action,
@@ -14,7 +14,7 @@ import {
   refusal,
   Service,
   type ServiceError,
-} from "../../../src/service/mod.ts";
+} from "../../../src/api/service/mod.ts";
 import { authOptions } from "../../support/auth_options.ts";
 import { FakeReplica } from "../../support/fake_replica.ts";
 import { MemoryLog } from "../../support/memory_log.ts";

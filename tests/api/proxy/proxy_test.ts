@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { servePageProxy } from "../../../src/api/mod.ts";
 import { Sessions } from "../../../src/api/proxy/sessions.ts";
 import { type Connection, latin1Bytes, latin1Text, limits, Secret } from "../../../src/base/mod.ts";
-import { createLog, network, realPorts } from "../../../src/platform/mod.ts";
+import { createLog, network, realPorts } from "../../../src/server/platform/mod.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 import { until } from "../../support/wait.ts";
 

@@ -6,7 +6,7 @@ import { limits, type Log, utf8 } from "../../../src/base/mod.ts";
 import { HttpCounters } from "../../../src/api/http/counters.ts";
 import { Router } from "../../../src/api/http/router.ts";
 import { routes } from "../../../src/api/server/routes.ts";
-import { Service } from "../../../src/service/mod.ts";
+import { Service } from "../../../src/api/service/mod.ts";
 import { FakeReplica } from "../../support/fake_replica.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 import { Harness, request, statuses } from "../support.ts";

@@ -1,7 +1,7 @@
 /** What happens to the connections and requests of a caller whose token ends, or that goes away. */
 
 import assert from "node:assert/strict";
-import { parsePolicy } from "../../../src/access/mod.ts";
+import { parsePolicy } from "../../../src/model/access/mod.ts";
 import { err } from "../../../src/base/mod.ts";
 import { Code } from "../../../src/api/http2/frames.ts";
 import { withLimits } from "../../support/with_limits.ts";

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { InProcessHttp } from "../../../src/api/server/in_process.ts";
 import { createTestCluster, type TestCluster } from "../../../src/mod.ts";
 import { silentLog } from "../../../src/server/embedded_options.ts";
-import { Service } from "../../../src/service/mod.ts";
+import { Service } from "../../../src/api/service/mod.ts";
 import { FakeReplica } from "../../support/fake_replica.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 import { until } from "../../support/wait.ts";

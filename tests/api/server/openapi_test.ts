@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { Validator } from "@seriousme/openapi-schema-validator";
 import { Ajv2020 } from "ajv/dist/2020.js";
-import { LEVELS } from "../../../src/base/mod.ts";
+import { LEVELS } from "../../../src/model/mod.ts";
 import { routes } from "../../../src/api/mod.ts";
 import { describeError, errorCodes } from "../../../src/api/http/errors.ts";
 import { Harness, request } from "../support.ts";

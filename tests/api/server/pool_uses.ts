@@ -8,7 +8,7 @@ import { Flag, FrameType } from "../../../src/api/http2/frames.ts";
 import { encodeMessage } from "../../../src/api/protobuf/codec.ts";
 import type { Encodable, Schema } from "../../../src/api/protobuf/schema.ts";
 import { concat, formatLeaseId, latin1Text, limits } from "../../../src/base/mod.ts";
-import { UnfinishedHandshakes } from "../../../src/platform/tls/unfinished_handshakes.ts";
+import { UnfinishedHandshakes } from "../../../src/server/platform/tls/unfinished_handshakes.ts";
 import { bytes, frameOf } from "../etcd/support.ts";
 import { Http2Client } from "../http2/client.ts";
 import { type Harness, request } from "../support.ts";

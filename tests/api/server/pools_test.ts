@@ -1,10 +1,11 @@
 /** Goes through every pool with greedy and modest callers, and accounts for every limit. */
 
 import assert from "node:assert/strict";
-import { LEVELS, limits, type PoolName, POOLS } from "../../../src/base/mod.ts";
+import { limits, type PoolName, POOLS } from "../../../src/base/mod.ts";
+import { LEVELS } from "../../../src/model/mod.ts";
 import { withReserve } from "../../../src/base/pool.ts";
-import { encodeCommand, setCommandTimestamp } from "../../../src/kv/mod.ts";
-import type { PoolStatus } from "../../../src/wire/mod.ts";
+import { encodeCommand, setCommandTimestamp } from "../../../src/state/kv/mod.ts";
+import type { PoolStatus } from "../../../src/model/wire/mod.ts";
 import { withLimits } from "../../support/with_limits.ts";
 import { Harness, request } from "../support.ts";
 import * as uses from "./pool_uses.ts";

@@ -5,7 +5,7 @@ import * as deno from "../../../src/api/deno_kv/messages.ts";
 import { serveHttp } from "../../../src/api/mod.ts";
 import { decodeMessage, encodeMessage } from "../../../src/api/protobuf/codec.ts";
 import { concat, u32At } from "../../../src/base/mod.ts";
-import { type Access, Service } from "../../../src/service/mod.ts";
+import { type Access, Service } from "../../../src/api/service/mod.ts";
 import { MemoryLog } from "../../support/memory_log.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
 import type { SimCluster } from "../../support/sim_cluster.ts";

@@ -1,10 +1,11 @@
 /** Reads and watches on every protocol, when values and history have to come from the disk. */
 
 import assert from "node:assert/strict";
-import { ChangeNotifier, DiskError, err, LEVELS, limits, utf8 } from "../../../src/base/mod.ts";
-import { openAccess } from "../../../src/service/access.ts";
-import { type Access, nobody, refusal, type ServiceError } from "../../../src/service/mod.ts";
-import { valueFileName } from "../../../src/values/file.ts";
+import { ChangeNotifier, DiskError, err, limits, utf8 } from "../../../src/base/mod.ts";
+import { LEVELS } from "../../../src/model/mod.ts";
+import { openAccess } from "../../../src/api/service/access.ts";
+import { type Access, nobody, refusal, type ServiceError } from "../../../src/api/service/mod.ts";
+import { valueFileName } from "../../../src/state/values/file.ts";
 import { SimCluster, type SimClusterOptions, VALUES } from "../../support/sim_cluster.ts";
 import { valueOf } from "../../support/value_of.ts";
 import { withLimits } from "../../support/with_limits.ts";

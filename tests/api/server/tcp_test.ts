@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { latin1Bytes, type Log } from "../../../src/base/mod.ts";
 import { type HttpOptions, type HttpServer, serveHttp } from "../../../src/api/mod.ts";
-import { network, systemClock, tlsNetwork } from "../../../src/platform/mod.ts";
-import { Service } from "../../../src/service/mod.ts";
+import { network, systemClock, tlsNetwork } from "../../../src/server/platform/mod.ts";
+import { Service } from "../../../src/api/service/mod.ts";
 import { Authority, LOCAL_NAMES } from "../../support/certificates.ts";
 import { FakeReplica } from "../../support/fake_replica.ts";
 import { until } from "../../support/wait.ts";

@@ -8,13 +8,13 @@ import {
   PREFACE,
   Setting,
 } from "../../../src/api/http2/frames.ts";
-import { encodeMessage } from "../../../src/autopilot/messages.ts";
+import { encodeMessage } from "../../../src/server/autopilot/messages.ts";
 import { type Address, concat, limits, utf8 } from "../../../src/base/mod.ts";
-import { encodeFrame } from "../../../src/peers/frame.ts";
-import { encodeCallGreeting, encodeHello } from "../../../src/peers/handshake.ts";
-import { signWith } from "../../../src/platform/ed25519.ts";
-import { ed25519, nativeHash } from "../../../src/platform/mod.ts";
-import { handshakeMessageToSign } from "../../../src/platform/tls/tls_endpoint.ts";
+import { encodeFrame } from "../../../src/consensus/peers/frame.ts";
+import { encodeCallGreeting, encodeHello } from "../../../src/consensus/peers/handshake.ts";
+import { signWith } from "../../../src/server/platform/ed25519.ts";
+import { ed25519, nativeHash } from "../../../src/server/platform/mod.ts";
+import { handshakeMessageToSign } from "../../../src/server/platform/tls/tls_endpoint.ts";
 import { writeRequest } from "../../api/http2/client.ts";
 import type { Pair } from "../../support/certificates.ts";
 import type { RawSocket } from "../../support/raw_socket.ts";

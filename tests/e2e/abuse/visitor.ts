@@ -7,7 +7,7 @@
 
 import { createServer } from "node:net";
 import { type Address, limits } from "../../../src/base/mod.ts";
-import { ed25519, secureNetwork } from "../../../src/platform/mod.ts";
+import { ed25519, secureNetwork } from "../../../src/server/platform/mod.ts";
 import { Authority } from "../../support/certificates.ts";
 import { Ended, RawSocket } from "../../support/raw_socket.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";

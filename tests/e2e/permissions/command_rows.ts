@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import type { CommandUnknownOpts } from "@commander-js/extra-typings";
-import { buildCommandLineParser } from "../../../src/cli/run.ts";
-import { world } from "../../cli/fake_context.ts";
+import { buildCommandLineParser } from "../../../src/apps/cli/run.ts";
+import { world } from "../../apps/cli/fake_context.ts";
 import { BINARY } from "../support/cluster.ts";
 import * as t from "./table.ts";
 

@@ -4,7 +4,7 @@
  */
 
 import type { ClusterStatus } from "../../../src/node/mod.ts";
-import type { NodeStatus } from "../../../src/wire/mod.ts";
+import type { NodeStatus } from "../../../src/model/wire/mod.ts";
 import { isSingleBinary } from "../../../tools/build.ts";
 import { ROOT } from "../../../tools/paths.ts";
 import { type Need, need, testWith } from "../../support/needs.ts";

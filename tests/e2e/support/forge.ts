@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { concat, latin1Bytes, latin1Text } from "../../../src/base/mod.ts";
-import { imageBlocks } from "../../../src/kv/mod.ts";
-import { SnapshotLoader } from "../../../src/kv/snapshot/loader.ts";
-import { nativeDisk, nativeHash, systemClock } from "../../../src/platform/mod.ts";
+import { imageBlocks } from "../../../src/state/kv/mod.ts";
+import { SnapshotLoader } from "../../../src/state/kv/snapshot/loader.ts";
+import { nativeDisk, nativeHash, systemClock } from "../../../src/server/platform/mod.ts";
 import {
   openStoppedDirectory,
   snapshotFrames,

@@ -1,6 +1,6 @@
 /** Makes the disk of a node slow for reads of values, by running the node under strace. */
 
-import { valueFileName } from "../../../src/values/mod.ts";
+import { valueFileName } from "../../../src/state/values/mod.ts";
 import { machineNeed, program, succeeds } from "../../support/needs.ts";
 import type { Node } from "./cluster.ts";
 

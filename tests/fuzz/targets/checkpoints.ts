@@ -8,9 +8,9 @@ import {
   finish,
   type KvState,
   SnapshotLoader,
-} from "../../../src/kv/mod.ts";
-import { ValueStore } from "../../../src/values/mod.ts";
-import { ALL } from "../../kv/every_revision.ts";
+} from "../../../src/state/kv/mod.ts";
+import { ValueStore } from "../../../src/state/values/mod.ts";
+import { ALL } from "../../state/kv/every_revision.ts";
 import { checkpointSample, SAMPLE_OPTIONS } from "../../storage/checkpoint_sample.ts";
 import { DATA, hash, openOn, value } from "../../storage/support.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";

@@ -1,7 +1,7 @@
 /** The configuration file. */
 
 import { latin1Bytes } from "../../../src/base/mod.ts";
-import { loadConfig, nodeConfig, problemText } from "../../../src/config/mod.ts";
+import { loadConfig, nodeConfig, problemText } from "../../../src/server/config/mod.ts";
 import { ROOT } from "../../../tools/paths.ts";
 import type { Target } from "../target.ts";
 import { expect, expectPrintable } from "./check.ts";

@@ -10,8 +10,8 @@ import {
 } from "../../../src/api/protobuf/json.ts";
 import type { Decoded, Encodable, Schema } from "../../../src/api/protobuf/schema.ts";
 import { concat, limits, type Result, utf8 } from "../../../src/base/mod.ts";
-import { nobody, Service } from "../../../src/service/mod.ts";
-import { level3Run } from "../../kv/level_3_samples.ts";
+import { nobody, Service } from "../../../src/api/service/mod.ts";
+import { level3Run } from "../../state/kv/level_3_samples.ts";
 import { FakeReplica } from "../../support/fake_replica.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 import type { Target } from "../target.ts";

@@ -11,7 +11,7 @@ import {
   splitTarget,
   targetsKeyRoute,
 } from "../../../src/api/http/target.ts";
-import { keyTarget } from "../../../src/client/key_target.ts";
+import { keyTarget } from "../../../src/client/encoding/key_target.ts";
 import { joined } from "../mutate.ts";
 import type { Target } from "../target.ts";
 import { expect, expectPrintable, expectSame } from "./check.ts";

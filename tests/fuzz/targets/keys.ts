@@ -7,7 +7,7 @@ import {
   parsePublicKey,
   privateKeyPem,
   publicKeyLine,
-} from "../../../src/keys/mod.ts";
+} from "../../../src/model/keys/mod.ts";
 import { ROOT } from "../../../tools/paths.ts";
 import type { Target } from "../target.ts";
 import { expect, expectPrintable } from "./check.ts";
@@ -19,7 +19,7 @@ function line(seed: number, comment: string): string {
 }
 
 function testdata(name: string): Uint8Array {
-  return Deno.readFileSync(`${ROOT}/tests/keys/testdata/${name}`);
+  return Deno.readFileSync(`${ROOT}/tests/model/keys/testdata/${name}`);
 }
 
 export const authorisedKeys: Target = {

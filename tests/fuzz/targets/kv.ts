@@ -1,6 +1,7 @@
 /** Commands, outcomes, snapshot data, and replies of the leader. */
 
-import { ByteWriter, hex, type Result, utf8, V8_CONTENT_TYPE } from "../../../src/base/mod.ts";
+import { ByteWriter, hex, type Result, utf8 } from "../../../src/base/mod.ts";
+import { V8_CONTENT_TYPE } from "../../../src/model/mod.ts";
 import {
   type Command,
   decodeCommand,
@@ -10,18 +11,18 @@ import {
   KvState,
   setCommandTimestamp,
   SnapshotLoader,
-} from "../../../src/kv/mod.ts";
+} from "../../../src/state/kv/mod.ts";
 import {
   decodeReply,
   encodeReplies,
   type ForwardedWriteReply,
 } from "../../../src/node/core/reply.ts";
-import { nativeHash } from "../../../src/platform/mod.ts";
-import { decodeMembership, encodeMembership } from "../../../src/raft/codec.ts";
-import { level3Run, LEVEL_3_COMMANDS } from "../../kv/level_3_samples.ts";
-import { level4Run, LEVEL_4_COMMANDS } from "../../kv/level_4_samples.ts";
-import { encodeOutcome } from "../../kv/outcome_bytes.ts";
-import { blocksOf } from "../../kv/twins.ts";
+import { nativeHash } from "../../../src/server/platform/mod.ts";
+import { decodeMembership, encodeMembership } from "../../../src/consensus/raft/codec.ts";
+import { level3Run, LEVEL_3_COMMANDS } from "../../state/kv/level_3_samples.ts";
+import { level4Run, LEVEL_4_COMMANDS } from "../../state/kv/level_4_samples.ts";
+import { encodeOutcome } from "../../state/kv/outcome_bytes.ts";
+import { blocksOf } from "../../state/kv/twins.ts";
 import { applyTo } from "../../support/state.ts";
 import type { Target } from "../target.ts";
 import { expect, expectPrintable, expectSame } from "./check.ts";

@@ -7,9 +7,9 @@ import {
   encodeMemberRpc,
   invitationText,
   parseInvitation,
-} from "../../../src/members/mod.ts";
-import { nativeHash } from "../../../src/platform/mod.ts";
-import { entry, INVITATION, registryOf } from "../../members/samples.ts";
+} from "../../../src/consensus/members/mod.ts";
+import { nativeHash } from "../../../src/server/platform/mod.ts";
+import { entry, INVITATION, registryOf } from "../../consensus/members/samples.ts";
 import type { Target } from "../target.ts";
 
 const hash = nativeHash();

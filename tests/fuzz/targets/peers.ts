@@ -1,8 +1,14 @@
 /** Frames and messages between nodes. */
 
-import { ByteWriter, LEVELS } from "../../../src/base/mod.ts";
-import { decodeMessage, encodeMessage, messageBytes } from "../../../src/peers/codec.ts";
-import { encodeFrame, type Frame, FrameReader, writeFrame } from "../../../src/peers/frame.ts";
+import { ByteWriter } from "../../../src/base/mod.ts";
+import { LEVELS } from "../../../src/model/mod.ts";
+import { decodeMessage, encodeMessage, messageBytes } from "../../../src/consensus/peers/codec.ts";
+import {
+  encodeFrame,
+  type Frame,
+  FrameReader,
+  writeFrame,
+} from "../../../src/consensus/peers/frame.ts";
 import {
   checkGreeting,
   decodeHello,
@@ -16,9 +22,9 @@ import {
   isLinkRenewalHello,
   printableNodeId,
   type SelfIdentity,
-} from "../../../src/peers/handshake.ts";
-import { nativeHash } from "../../../src/platform/mod.ts";
-import { ENDS, EXAMPLES } from "../../peers/arbitraries.ts";
+} from "../../../src/consensus/peers/handshake.ts";
+import { nativeHash } from "../../../src/server/platform/mod.ts";
+import { ENDS, EXAMPLES } from "../../consensus/peers/arbitraries.ts";
 import { joined } from "../mutate.ts";
 import type { Target } from "../target.ts";
 import { expect, expectPrintable, expectSame } from "./check.ts";

@@ -1,7 +1,7 @@
 /** Files with policy rules. */
 
 import { latin1Bytes } from "../../../src/base/mod.ts";
-import { parsePolicy, parseRule, ruleText } from "../../../src/access/mod.ts";
+import { parsePolicy, parseRule, ruleText } from "../../../src/model/access/mod.ts";
 import type { Target } from "../target.ts";
 import { expect, expectPrintable } from "./check.ts";
 

@@ -1,7 +1,7 @@
 /** Files that recovery reads: segments, snapshots and whole data directories. */
 
 import { hex, utf8 } from "../../../src/base/mod.ts";
-import { type RecoveredLog, writeSnapshotRef } from "../../../src/raft/mod.ts";
+import { type RecoveredLog, writeSnapshotRef } from "../../../src/consensus/raft/mod.ts";
 import { FrameWriter } from "../../../src/storage/format/frame.ts";
 import { inspectDirectory } from "../../../src/storage/mod.ts";
 import { recoverLog } from "../../../src/storage/repair/recovery.ts";

@@ -1,15 +1,19 @@
 /** Stored tokens, and invitations for them. */
 
 import assert from "node:assert/strict";
-import { ByteWriter, decode, packInvitation } from "../../../src/base/mod.ts";
+import { ByteWriter, decode } from "../../../src/base/mod.ts";
+import { packInvitation } from "../../../src/model/mod.ts";
 import {
   certificatesToPem,
   loginInvitationText,
   parseLoginInvitation,
-} from "../../../src/cli/connect/login_invitation.ts";
-import { nativeHash } from "../../../src/platform/mod.ts";
-import { type Login, readLogin, writeLogin } from "../../../src/service/auth/login_records.ts";
-import { decodeTokenVerifier, encodeTokenVerifier } from "../../../src/service/auth/token_text.ts";
+} from "../../../src/apps/cli/connect/login_invitation.ts";
+import { nativeHash } from "../../../src/server/platform/mod.ts";
+import { type Login, readLogin, writeLogin } from "../../../src/api/service/auth/login_records.ts";
+import {
+  decodeTokenVerifier,
+  encodeTokenVerifier,
+} from "../../../src/api/service/auth/token_text.ts";
 import type { Target } from "../target.ts";
 import { expectSame } from "./check.ts";
 

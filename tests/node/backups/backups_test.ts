@@ -1,11 +1,11 @@
 /** Scheduled backups: one per interval, by one node, and known to all. */
 
 import assert from "node:assert/strict";
-import { checkBackup } from "../../../src/backup/format/file.ts";
-import { parseBackupName } from "../../../src/backup/format/name.ts";
+import { checkBackup } from "../../../src/storage/backup/format/file.ts";
+import { parseBackupName } from "../../../src/storage/backup/format/name.ts";
 import { hex } from "../../../src/base/mod.ts";
-import { nativeHash } from "../../../src/platform/mod.ts";
-import type { LastBackup } from "../../../src/wire/mod.ts";
+import { nativeHash } from "../../../src/server/platform/mod.ts";
+import type { LastBackup } from "../../../src/model/wire/mod.ts";
 import { BACKUPS, SimCluster, type SimClusterOptions } from "../../support/sim_cluster.ts";
 import { SimDisk } from "../../support/sim_disk.ts";
 import { valueOf } from "../../support/value_of.ts";

@@ -1,11 +1,11 @@
 /** Continuous backups: what is saved when, and what happens if the place or the log fails. */
 
 import assert from "node:assert/strict";
-import { openStore, RECIPIENTS, StoreError } from "../../../src/backup/mod.ts";
-import { parseBackupName } from "../../../src/backup/format/name.ts";
+import { openStore, RECIPIENTS, StoreError } from "../../../src/storage/backup/mod.ts";
+import { parseBackupName } from "../../../src/storage/backup/format/name.ts";
 import { DiskError, hex } from "../../../src/base/mod.ts";
-import { ERASURE } from "../../../src/kv/mod.ts";
-import type { ContinuousBackupStatus } from "../../../src/wire/mod.ts";
+import { ERASURE } from "../../../src/state/kv/mod.ts";
+import type { ContinuousBackupStatus } from "../../../src/model/wire/mod.ts";
 import { fakeAge, restoredState, verified } from "../../support/backup_place.ts";
 import { BACKUPS, SimCluster, type SimClusterOptions } from "../../support/sim_cluster.ts";
 import { SimDisk } from "../../support/sim_disk.ts";

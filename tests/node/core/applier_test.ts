@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import { limits, utf8 } from "../../../src/base/mod.ts";
-import { encodeCommand, KvState, type Step } from "../../../src/kv/mod.ts";
+import { encodeCommand, KvState, type Step } from "../../../src/state/kv/mod.ts";
 import { Applier } from "../../../src/node/core/applier.ts";
 import { ReplicaState } from "../../../src/node/core/replica_state.ts";
 import { PendingWrites } from "../../../src/node/writes/pending_writes.ts";
-import { nativeHash } from "../../../src/platform/mod.ts";
-import { type Entry, LOG_START, type Raft } from "../../../src/raft/mod.ts";
+import { nativeHash } from "../../../src/server/platform/mod.ts";
+import { type Entry, LOG_START, type Raft } from "../../../src/consensus/raft/mod.ts";
 import type { SnapshotStore } from "../../../src/storage/mod.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 

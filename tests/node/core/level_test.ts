@@ -1,7 +1,7 @@
 /** The level of a cluster whose nodes have different versions. */
 
 import assert from "node:assert/strict";
-import { LEVELS } from "../../../src/base/mod.ts";
+import { LEVELS } from "../../../src/model/mod.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 
 function levels(cluster: SimCluster): number[] {

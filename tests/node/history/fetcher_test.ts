@@ -2,7 +2,12 @@
 
 import assert from "node:assert/strict";
 import { latin1Text, utf8 } from "../../../src/base/mod.ts";
-import { type Command, type Cursor, ERASURE, type FormerHistory } from "../../../src/kv/mod.ts";
+import {
+  type Command,
+  type Cursor,
+  ERASURE,
+  type FormerHistory,
+} from "../../../src/state/kv/mod.ts";
 import { HistoryExchange } from "../../../src/node/history/exchange.ts";
 import { SimCluster, type SimClusterOptions } from "../../support/sim_cluster.ts";
 import { valueOf } from "../../support/value_of.ts";

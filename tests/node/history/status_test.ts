@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/mod.ts";
-import { ERASURE } from "../../../src/kv/mod.ts";
+import { ERASURE } from "../../../src/state/kv/mod.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 import { StoredBackup } from "../../support/stored_backup.ts";
 import { valueOf } from "../../support/value_of.ts";

@@ -2,9 +2,12 @@
 
 import assert from "node:assert/strict";
 import { ByteReader, limits } from "../../../src/base/mod.ts";
-import { diagnose } from "../../../src/diagnosis/mod.ts";
-import { type PastMembershipProof, readMembershipProof } from "../../../src/members/mod.ts";
-import { nobody, Service } from "../../../src/service/mod.ts";
+import { diagnose } from "../../../src/model/diagnosis/mod.ts";
+import {
+  type PastMembershipProof,
+  readMembershipProof,
+} from "../../../src/consensus/members/mod.ts";
+import { nobody, Service } from "../../../src/api/service/mod.ts";
 import { SimCluster, type SimClusterOptions } from "../../support/sim_cluster.ts";
 import type { SimDisk } from "../../support/sim_disk.ts";
 

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/mod.ts";
-import { valueFileName } from "../../../src/values/mod.ts";
+import { valueFileName } from "../../../src/state/values/mod.ts";
 import { SimCluster, VALUES } from "../../support/sim_cluster.ts";
 
 const COLD_KEYS = Array.from({ length: 8 }, (_, at) => `cold${at}`);

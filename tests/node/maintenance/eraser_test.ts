@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { latin1Text, utf8 } from "../../../src/base/mod.ts";
-import type { Command } from "../../../src/kv/mod.ts";
-import { nobody, Service } from "../../../src/service/mod.ts";
-import { valueFileName } from "../../../src/values/mod.ts";
+import type { Command } from "../../../src/state/kv/mod.ts";
+import { nobody, Service } from "../../../src/api/service/mod.ts";
+import { valueFileName } from "../../../src/state/values/mod.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 import { valueOf } from "../../support/value_of.ts";
 

@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { DiskError, ok, utf8 } from "../../../src/base/mod.ts";
-import { cleanFile, type Command, type StoredItem } from "../../../src/kv/mod.ts";
-import { TERM_STARTS_MAX } from "../../../src/raft/mod.ts";
-import { nobody, Service } from "../../../src/service/mod.ts";
-import { valueFileName } from "../../../src/values/mod.ts";
+import { cleanFile, type Command, type StoredItem } from "../../../src/state/kv/mod.ts";
+import { TERM_STARTS_MAX } from "../../../src/consensus/raft/mod.ts";
+import { nobody, Service } from "../../../src/api/service/mod.ts";
+import { valueFileName } from "../../../src/state/values/mod.ts";
 import { cutTo, overwrite } from "../../storage/support.ts";
 import { checkedRecord } from "../../support/same_checksum.ts";
 import { SimCluster, type SimClusterOptions, VALUES } from "../../support/sim_cluster.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { DiskError, utf8 } from "../../../src/base/mod.ts";
-import { valueFileNumber } from "../../../src/values/mod.ts";
+import { valueFileNumber } from "../../../src/state/values/mod.ts";
 import { cutTo, overwrite } from "../../storage/support.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 import type { SimDisk } from "../../support/sim_disk.ts";

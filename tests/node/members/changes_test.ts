@@ -1,15 +1,16 @@
 /** Nodes join, leave, move and are replaced, with and without keys. */
 
 import assert from "node:assert/strict";
-import { LEVELS, limits, type Result, utf8 } from "../../../src/base/mod.ts";
-import { invitationText, parseInvitation } from "../../../src/members/mod.ts";
+import { limits, type Result, utf8 } from "../../../src/base/mod.ts";
+import { LEVELS } from "../../../src/model/mod.ts";
+import { invitationText, parseInvitation } from "../../../src/consensus/members/mod.ts";
 import type {
   MemberChangeOptions,
   MemberOperationResult,
   MemberOperations,
 } from "../../../src/node/mod.ts";
-import { nativeHash } from "../../../src/platform/mod.ts";
-import type { Member } from "../../../src/raft/mod.ts";
+import { nativeHash } from "../../../src/server/platform/mod.ts";
+import type { Member } from "../../../src/consensus/raft/mod.ts";
 import { SimCluster, type SimClusterOptions } from "../../support/sim_cluster.ts";
 import { valueOf } from "../../support/value_of.ts";
 

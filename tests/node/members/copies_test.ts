@@ -1,8 +1,8 @@
 /** A node on an older copy of its data directory, or on a clone, never takes part again. */
 
 import assert from "node:assert/strict";
-import { nativeHash } from "../../../src/platform/mod.ts";
-import { openRecovery } from "../../../src/setup/mod.ts";
+import { nativeHash } from "../../../src/server/platform/mod.ts";
+import { openRecovery } from "../../../src/server/setup/mod.ts";
 import { disksOf } from "../../support/disks_of.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 

@@ -2,8 +2,12 @@
 
 import assert from "node:assert/strict";
 import { ByteWriter, latin1Text, utf8 } from "../../../src/base/mod.ts";
-import type { Command } from "../../../src/kv/mod.ts";
-import { type Application, decodeMemberRpc, encodeMemberRpc } from "../../../src/members/mod.ts";
+import type { Command } from "../../../src/state/kv/mod.ts";
+import {
+  type Application,
+  decodeMemberRpc,
+  encodeMemberRpc,
+} from "../../../src/consensus/members/mod.ts";
 import { checkQuota } from "../../../src/node/members/admission.ts";
 import { ownQuota } from "../../../src/node/members/own_quota.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { limits } from "../../../src/base/mod.ts";
-import { ClusterHealthSummary } from "../../../src/cli/commands/status.ts";
+import { ClusterHealthSummary } from "../../../src/apps/cli/commands/status.ts";
 import { failures } from "../../../src/node/core/failures.ts";
-import { nobody, Service } from "../../../src/service/mod.ts";
+import { nobody, Service } from "../../../src/api/service/mod.ts";
 import { ELECTION_TIMEOUT_MS, SimCluster } from "../../support/sim_cluster.ts";
 
 type Roles = { cluster: SimCluster; leader: string; second: string; third: string };

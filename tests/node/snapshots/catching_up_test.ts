@@ -1,8 +1,8 @@
 /** What a follower tells readers and operators while it catches up. */
 
 import assert from "node:assert/strict";
-import { servesClients } from "../../../src/base/mod.ts";
-import { diagnose } from "../../../src/diagnosis/mod.ts";
+import { servesClients } from "../../../src/model/mod.ts";
+import { diagnose } from "../../../src/model/diagnosis/mod.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 import { valueOf } from "../../support/value_of.ts";
 

@@ -1,7 +1,8 @@
 /** Checkpoints as images for followers and backups, and the files that they keep on the disk. */
 
 import assert from "node:assert/strict";
-import { CHECKPOINT_FORMAT_LEVEL, LEVELS, sleep, utf8 } from "../../../src/base/mod.ts";
+import { sleep, utf8 } from "../../../src/base/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL, LEVELS } from "../../../src/model/mod.ts";
 import { SimCluster, type SimClusterOptions, VALUES } from "../../support/sim_cluster.ts";
 import { StoredBackup } from "../../support/stored_backup.ts";
 import { valueOf } from "../../support/value_of.ts";

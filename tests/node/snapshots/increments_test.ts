@@ -1,12 +1,13 @@
 /** Starts from a checkpoint and an increment, and what happens when the increment is of no use. */
 
 import assert from "node:assert/strict";
-import { EMPTY, latin1Text, LEVELS, utf8 } from "../../../src/base/mod.ts";
-import { cleanFile, type Command, type Lifetime } from "../../../src/kv/mod.ts";
-import { nativeHash } from "../../../src/platform/mod.ts";
-import { nobody, Service } from "../../../src/service/mod.ts";
+import { EMPTY, latin1Text, utf8 } from "../../../src/base/mod.ts";
+import { LEVELS } from "../../../src/model/mod.ts";
+import { cleanFile, type Command, type Lifetime } from "../../../src/state/kv/mod.ts";
+import { nativeHash } from "../../../src/server/platform/mod.ts";
+import { nobody, Service } from "../../../src/api/service/mod.ts";
 import { inspectSnapshot } from "../../../src/storage/repair/inspect.ts";
-import { valueFileName } from "../../../src/values/mod.ts";
+import { valueFileName } from "../../../src/state/values/mod.ts";
 import { SimCluster, type SimClusterOptions, VALUES } from "../../support/sim_cluster.ts";
 import { valueOf } from "../../support/value_of.ts";
 

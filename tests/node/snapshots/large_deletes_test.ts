@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/mod.ts";
-import type { Command } from "../../../src/kv/mod.ts";
+import type { Command } from "../../../src/state/kv/mod.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 import { withLimits } from "../../support/with_limits.ts";
 

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { type Log, ok } from "../../../src/base/mod.ts";
 import { SnapshotSender } from "../../../src/node/snapshots/sender.ts";
-import { nativeHash } from "../../../src/platform/mod.ts";
-import type { InstallSnapshotMessage } from "../../../src/raft/mod.ts";
+import { nativeHash } from "../../../src/server/platform/mod.ts";
+import type { InstallSnapshotMessage } from "../../../src/consensus/raft/mod.ts";
 import type { SnapshotStore } from "../../../src/storage/mod.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 

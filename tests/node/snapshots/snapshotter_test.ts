@@ -1,8 +1,9 @@
 /** How fast snapshots are written. */
 
 import assert from "node:assert/strict";
-import { CHECKPOINT_FORMAT_LEVEL, limits, type Log, ok, sleep } from "../../../src/base/mod.ts";
-import type { SnapshotData } from "../../../src/kv/mod.ts";
+import { limits, type Log, ok, sleep } from "../../../src/base/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL } from "../../../src/model/mod.ts";
+import type { SnapshotData } from "../../../src/state/kv/mod.ts";
 import { Snapshotter } from "../../../src/node/snapshots/snapshotter.ts";
 import type { SnapshotStore } from "../../../src/storage/mod.ts";
 import { snapshotAt } from "../../storage/support.ts";

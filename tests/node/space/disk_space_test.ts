@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { limits, ok, sleep, utf8 } from "../../../src/base/mod.ts";
-import type { Command, Mutation } from "../../../src/kv/mod.ts";
-import { nobody, Service } from "../../../src/service/mod.ts";
+import type { Command, Mutation } from "../../../src/state/kv/mod.ts";
+import { nobody, Service } from "../../../src/api/service/mod.ts";
 import { incompleteIndexes, writeMarkerFile } from "../../../src/storage/files/marker_files.ts";
-import { valueFileName } from "../../../src/values/mod.ts";
+import { valueFileName } from "../../../src/state/values/mod.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 import { valueOf } from "../../support/value_of.ts";
 

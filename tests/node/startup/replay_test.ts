@@ -5,7 +5,7 @@ import { bytesEqual, EMPTY, latin1Text, utf8 } from "../../../src/base/mod.ts";
 import { failure, overwrite, value } from "../../storage/support.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 import { itemIn } from "../../support/state.ts";
-import type { Cursor } from "../../../src/kv/mod.ts";
+import type { Cursor } from "../../../src/state/kv/mod.ts";
 
 Deno.test("A node takes the snapshot that is due at the end of its replay, not within it", async () => {
   const options = { nodes: 1, snapshotEntries: 100_000 };

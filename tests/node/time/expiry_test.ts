@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { limits, utf8 } from "../../../src/base/mod.ts";
-import type { Lifetime } from "../../../src/kv/mod.ts";
+import type { Lifetime } from "../../../src/state/kv/mod.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 import { valueOf } from "../../support/value_of.ts";
 

@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { concat, limits, utf8 } from "../../../src/base/mod.ts";
-import { type Command, type Lifetime, SnapshotLoader } from "../../../src/kv/mod.ts";
+import { type Command, type Lifetime, SnapshotLoader } from "../../../src/state/kv/mod.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 import { valueOf } from "../../support/value_of.ts";
 import { imageOf } from "../../support/state.ts";
-import { nativeHash } from "../../../src/platform/mod.ts";
+import { nativeHash } from "../../../src/server/platform/mod.ts";
 
 const HOUR_MS = 3_600_000;
 const WRONG_MS = 10 * HOUR_MS;

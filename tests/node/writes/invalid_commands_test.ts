@@ -1,8 +1,9 @@
 /** A command beyond the limits of the log must not reach it, whichever node has made it. */
 
 import assert from "node:assert/strict";
-import { LEVELS, limits, utf8 } from "../../../src/base/mod.ts";
-import { type Command, type Mutation, raiseLevelCommand } from "../../../src/kv/mod.ts";
+import { limits, utf8 } from "../../../src/base/mod.ts";
+import { LEVELS } from "../../../src/model/mod.ts";
+import { type Command, type Mutation, raiseLevelCommand } from "../../../src/state/kv/mod.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 import { valueOf } from "../../support/value_of.ts";
 

@@ -7,10 +7,10 @@
  */
 
 import assert from "node:assert/strict";
-import { decodeRegistry, hasMember } from "../../../src/members/mod.ts";
+import { decodeRegistry, hasMember } from "../../../src/consensus/members/mod.ts";
 import { latestMembership } from "../../../src/node/startup/start.ts";
-import { nativeHash } from "../../../src/platform/mod.ts";
-import { decodeMessage } from "../../../src/peers/codec.ts";
+import { nativeHash } from "../../../src/server/platform/mod.ts";
+import { decodeMessage } from "../../../src/consensus/peers/codec.ts";
 import {
   type Accepted,
   majority,
@@ -18,7 +18,7 @@ import {
   type Message,
   type RecoveredLog,
   type VoteReply,
-} from "../../../src/raft/mod.ts";
+} from "../../../src/consensus/raft/mod.ts";
 import { identityPath, readIdentity } from "../../../src/storage/files/identity.ts";
 import { readSideFile } from "../../../src/storage/mod.ts";
 import { recoverLog, recoverState } from "../../../src/storage/repair/recovery.ts";
@@ -29,7 +29,7 @@ import type { SimCluster } from "../../support/sim_cluster.ts";
 const EVERY_MS = 1_000;
 /** Large disks are checked less often, because each check reads everything. */
 const BYTES_PER_MS = 100;
-/** Frames of `src/peers`: length u32, check u32, kind u8, body. */
+/** Frames of `src/consensus/peers`: length u32, check u32, kind u8, body. */
 const FRAME_HEADER_BYTES = 9;
 const VOTE_REQUEST = 10;
 const VOTE_REPLY = 11;

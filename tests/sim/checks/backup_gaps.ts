@@ -8,8 +8,8 @@
  */
 
 import assert from "node:assert/strict";
-import { CHANGES_FORMAT_LEVEL } from "../../../src/base/mod.ts";
-import { parseChangeFileName } from "../../../src/backup/format/name.ts";
+import { CHANGES_FORMAT_LEVEL } from "../../../src/model/mod.ts";
+import { parseChangeFileName } from "../../../src/storage/backup/format/name.ts";
 import { BACKUPS, type SimCluster } from "../../support/sim_cluster.ts";
 import type { SimDisk } from "../../support/sim_disk.ts";
 import type { Timeline } from "./timeline.ts";

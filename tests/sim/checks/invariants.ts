@@ -12,7 +12,7 @@
 
 import assert from "node:assert/strict";
 import type { Node } from "../../../src/node/mod.ts";
-import type { RaftStatus } from "../../../src/raft/mod.ts";
+import type { RaftStatus } from "../../../src/consensus/raft/mod.ts";
 import type { SimCluster } from "../../support/sim_cluster.ts";
 import { isWrong } from "../faults/wrong_data.ts";
 

@@ -5,8 +5,8 @@
  */
 
 import assert from "node:assert/strict";
-import { CHECKPOINT_FORMAT_LEVEL } from "../../../src/base/mod.ts";
-import { ERASURE } from "../../../src/kv/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL } from "../../../src/model/mod.ts";
+import { ERASURE } from "../../../src/state/kv/mod.ts";
 import type { Node } from "../../../src/node/mod.ts";
 import type { ActorOptions } from "../actor.ts";
 import type { Timeline } from "./timeline.ts";

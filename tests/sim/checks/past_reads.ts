@@ -5,7 +5,12 @@
 
 import assert from "node:assert/strict";
 import { EMPTY, latin1Text } from "../../../src/base/mod.ts";
-import { finishPaced, type KeyRange, type Steps, type StoredItem } from "../../../src/kv/mod.ts";
+import {
+  finishPaced,
+  type KeyRange,
+  type Steps,
+  type StoredItem,
+} from "../../../src/state/kv/mod.ts";
 import { type ActorOptions, anyOf, Repeater } from "../actor.ts";
 
 type Options = ActorOptions & { readonly isInTrouble: (id: string) => boolean };

@@ -7,7 +7,7 @@
  */
 
 import assert from "node:assert/strict";
-import type { ContinuousBackupStatus } from "../../../src/wire/mod.ts";
+import type { ContinuousBackupStatus } from "../../../src/model/wire/mod.ts";
 import { restoredState } from "../../support/backup_place.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import type { SimCluster } from "../../support/sim_cluster.ts";

@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import type { Disk } from "../../../src/base/mod.ts";
 import { loadBackup } from "../../support/load_backup.ts";
-import { nativeHash } from "../../../src/platform/mod.ts";
+import { nativeHash } from "../../../src/server/platform/mod.ts";
 import { BACKUPS, type SimCluster } from "../../support/sim_cluster.ts";
 
 export type BackupsOptions = {

@@ -11,12 +11,12 @@
 
 import assert from "node:assert/strict";
 import { EMPTY, limits, printable } from "../../../src/base/mod.ts";
-import { ChangeBlock } from "../../../src/kv/history/change_block.ts";
-import { type KvState, loadIncrement } from "../../../src/kv/mod.ts";
+import { ChangeBlock } from "../../../src/state/kv/history/change_block.ts";
+import { type KvState, loadIncrement } from "../../../src/state/kv/mod.ts";
 import { loadSnapshot } from "../../../src/node/core/load_snapshot.ts";
-import { nativeHash } from "../../../src/platform/mod.ts";
+import { nativeHash } from "../../../src/server/platform/mod.ts";
 import { createSnapshotStore } from "../../../src/storage/repair/recovery.ts";
-import { describeUnreadable, valueFileNumber, type Wanted } from "../../../src/values/mod.ts";
+import { describeUnreadable, valueFileNumber, type Wanted } from "../../../src/state/values/mod.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
 import { type SimCluster, VALUES } from "../../support/sim_cluster.ts";
 import { valueOf } from "../../support/value_of.ts";

@@ -4,7 +4,7 @@
  */
 
 import { type Result, utf8 } from "../../../src/base/mod.ts";
-import { nobody, type Service, type ServiceError } from "../../../src/service/mod.ts";
+import { nobody, type Service, type ServiceError } from "../../../src/api/service/mod.ts";
 import { type Call, callText, type Outcome, outcomeText } from "../../lin/history.ts";
 import { Recorder } from "../../lin/recorder.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";

@@ -6,7 +6,7 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/mod.ts";
-import { nobody, Service, type TransactRequest } from "../../../src/service/mod.ts";
+import { nobody, Service, type TransactRequest } from "../../../src/api/service/mod.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import type { SimCluster } from "../../support/sim_cluster.ts";
 import { itemIn } from "../../support/state.ts";

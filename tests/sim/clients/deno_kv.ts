@@ -9,17 +9,15 @@
 
 import assert from "node:assert/strict";
 import { deserialize, serialize } from "node:v8";
+import { latin1Text, limits, ok, sleep, utf8 } from "../../../src/base/mod.ts";
+import { U64_CONTENT_TYPE, V8_CONTENT_TYPE } from "../../../src/model/mod.ts";
 import {
-  latin1Text,
-  limits,
-  ok,
-  sleep,
-  U64_CONTENT_TYPE,
-  utf8,
-  V8_CONTENT_TYPE,
-} from "../../../src/base/mod.ts";
-import { type KeyValue, nobody, type Service, type StepRequest } from "../../../src/service/mod.ts";
-import type { KeyWatch } from "../../../src/service/watch/key_watch.ts";
+  type KeyValue,
+  nobody,
+  type Service,
+  type StepRequest,
+} from "../../../src/api/service/mod.ts";
+import type { KeyWatch } from "../../../src/api/service/watch/key_watch.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import type { SimCluster, SimNode } from "../../support/sim_cluster.ts";
 import { Asking } from "../asking.ts";

@@ -15,8 +15,8 @@
 
 import assert from "node:assert/strict";
 import { fromUtf8, latin1Text, utf8 } from "../../../src/base/mod.ts";
-import type { StoredChange } from "../../../src/kv/history/change_block.ts";
-import type { Cursor, KvState, StoredItem } from "../../../src/kv/mod.ts";
+import type { StoredChange } from "../../../src/state/kv/history/change_block.ts";
+import type { Cursor, KvState, StoredItem } from "../../../src/state/kv/mod.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import type { SimCluster, SimNode } from "../../support/sim_cluster.ts";
 import { itemsIn, valueIn } from "../../support/state.ts";

@@ -4,7 +4,7 @@
  */
 
 import { utf8 } from "../../../src/base/mod.ts";
-import { nobody } from "../../../src/service/mod.ts";
+import { nobody } from "../../../src/api/service/mod.ts";
 import { type ActorOptions, Repeater } from "../actor.ts";
 import { Asking } from "../asking.ts";
 import { paddedValue } from "./values.ts";

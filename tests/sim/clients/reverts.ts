@@ -4,15 +4,10 @@
  */
 
 import assert from "node:assert/strict";
-import {
-  AUTHOR_FORMAT_LEVEL,
-  CONFLICT_RULES,
-  latin1Text,
-  sleep,
-  utf8,
-} from "../../../src/base/mod.ts";
-import { prefixRange } from "../../../src/service/key_ranges.ts";
-import { nobody } from "../../../src/service/mod.ts";
+import { latin1Text, sleep, utf8 } from "../../../src/base/mod.ts";
+import { AUTHOR_FORMAT_LEVEL, CONFLICT_RULES } from "../../../src/model/mod.ts";
+import { prefixRange } from "../../../src/api/service/key_ranges.ts";
+import { nobody } from "../../../src/api/service/mod.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import type { SimCluster } from "../../support/sim_cluster.ts";
 import { anyOf } from "../actor.ts";

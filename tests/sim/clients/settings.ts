@@ -8,7 +8,7 @@
 
 import assert from "node:assert/strict";
 import { latin1Text, limits, type Result, utf8 } from "../../../src/base/mod.ts";
-import { nobody, type ServiceError, type StepRequest } from "../../../src/service/mod.ts";
+import { nobody, type ServiceError, type StepRequest } from "../../../src/api/service/mod.ts";
 import { type Actor, type ActorOptions, anyOf, Repeater } from "../actor.ts";
 import { Asking } from "../asking.ts";
 

@@ -9,8 +9,8 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/mod.ts";
-import type { KvState } from "../../../src/kv/mod.ts";
-import { type ListRequest, nobody, type StepRequest } from "../../../src/service/mod.ts";
+import type { KvState } from "../../../src/state/kv/mod.ts";
+import { type ListRequest, nobody, type StepRequest } from "../../../src/api/service/mod.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import type { SimCluster } from "../../support/sim_cluster.ts";
 import { itemIn } from "../../support/state.ts";

@@ -9,8 +9,8 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/mod.ts";
-import type { Cursor } from "../../../src/kv/mod.ts";
-import { nobody, Service, type Watch, type WatchEvent } from "../../../src/service/mod.ts";
+import type { Cursor } from "../../../src/state/kv/mod.ts";
+import { nobody, Service, type Watch, type WatchEvent } from "../../../src/api/service/mod.ts";
 import type { Operation } from "../../lin/history.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import type { SimCluster } from "../../support/sim_cluster.ts";

@@ -9,18 +9,19 @@
  */
 
 import assert from "node:assert/strict";
-import { ETCD_API_FORMAT_LEVEL, ok, type Result, sleep } from "../../../src/base/mod.ts";
-import { type Command, forEachStep, type KeyValue, type Lease } from "../../../src/kv/mod.ts";
+import { ok, type Result, sleep } from "../../../src/base/mod.ts";
+import { ETCD_API_FORMAT_LEVEL } from "../../../src/model/mod.ts";
+import { type Command, forEachStep, type KeyValue, type Lease } from "../../../src/state/kv/mod.ts";
 import type { Node } from "../../../src/node/mod.ts";
-import { REFUSALS } from "../../../src/service/errors.ts";
+import { REFUSALS } from "../../../src/api/service/errors.ts";
 import {
   type ActionStepRequest,
   nobody,
   type ReadResult,
   type Service,
   type ServiceError,
-} from "../../../src/service/mod.ts";
-import { type Answer, rowsOf } from "../../kv/revision_model.ts";
+} from "../../../src/api/service/mod.ts";
+import { type Answer, rowsOf } from "../../state/kv/revision_model.ts";
 import { Asking } from "../asking.ts";
 import type { Parts } from "./parts.ts";
 

@@ -6,12 +6,12 @@
  */
 
 import assert from "node:assert/strict";
-import { ETCD_API_FORMAT_LEVEL } from "../../../src/base/mod.ts";
-import type { Lease } from "../../../src/kv/mod.ts";
+import { ETCD_API_FORMAT_LEVEL } from "../../../src/model/mod.ts";
+import type { Lease } from "../../../src/state/kv/mod.ts";
 import type { Node } from "../../../src/node/mod.ts";
-import { nativeHash } from "../../../src/platform/mod.ts";
-import { Service } from "../../../src/service/mod.ts";
-import { RandomActions } from "../../kv/random_actions.ts";
+import { nativeHash } from "../../../src/server/platform/mod.ts";
+import { Service } from "../../../src/api/service/mod.ts";
+import { RandomActions } from "../../state/kv/random_actions.ts";
 import { TIMEOUT_MS } from "../asking.ts";
 import type { Expiries } from "../clients/expiries.ts";
 import { type ClientsOptions, EtcdClients } from "./clients.ts";

@@ -1,7 +1,7 @@
 /** What the clients and the watchers of etcd's API have in common. */
 
-import type { Service } from "../../../src/service/mod.ts";
-import type { RandomActions } from "../../kv/random_actions.ts";
+import type { Service } from "../../../src/api/service/mod.ts";
+import type { RandomActions } from "../../state/kv/random_actions.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import type { SimCluster } from "../../support/sim_cluster.ts";
 import type { Swarm } from "../swarm.ts";

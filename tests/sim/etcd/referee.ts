@@ -4,7 +4,8 @@
  */
 
 import assert from "node:assert/strict";
-import { ETCD_API_FORMAT_LEVEL, latin1Text, utf8 } from "../../../src/base/mod.ts";
+import { latin1Text, utf8 } from "../../../src/base/mod.ts";
+import { ETCD_API_FORMAT_LEVEL } from "../../../src/model/mod.ts";
 import {
   type Command,
   decodeCommand,
@@ -14,8 +15,13 @@ import {
   type KvState,
   leaseIdOfLifetime,
   type Outcome,
-} from "../../../src/kv/mod.ts";
-import { assertSame, type Expected, expectedOf, RevisionModel } from "../../kv/revision_model.ts";
+} from "../../../src/state/kv/mod.ts";
+import {
+  assertSame,
+  type Expected,
+  expectedOf,
+  RevisionModel,
+} from "../../state/kv/revision_model.ts";
 import { valueOf } from "../../support/value_of.ts";
 
 export type RefereeOptions = {

@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { limits } from "../../../src/base/mod.ts";
-import { nativeHash } from "../../../src/platform/mod.ts";
+import { nativeHash } from "../../../src/server/platform/mod.ts";
 import {
   describeWithoutRemedy,
   openStoppedDirectory,

@@ -7,8 +7,8 @@
 
 import assert from "node:assert/strict";
 import { EMPTY, printable } from "../../../src/base/mod.ts";
-import type { KvState } from "../../../src/kv/mod.ts";
-import { type ValueFile, valueFileNumber } from "../../../src/values/mod.ts";
+import type { KvState } from "../../../src/state/kv/mod.ts";
+import { type ValueFile, valueFileNumber } from "../../../src/state/values/mod.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
 import { type SimCluster, VALUES } from "../../support/sim_cluster.ts";
 import { bytesOnDisk } from "../../support/state.ts";

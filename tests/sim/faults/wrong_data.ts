@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { latin1Bytes, latin1Text, utf8 } from "../../../src/base/mod.ts";
-import type { KvState } from "../../../src/kv/mod.ts";
+import type { KvState } from "../../../src/state/kv/mod.ts";
 import { type ActorOptions, anyOf, Repeater } from "../actor.ts";
 import { TIMEOUT_MS } from "../asking.ts";
 import type { Nemesis } from "./nemesis.ts";

@@ -4,7 +4,8 @@
  */
 
 import assert from "node:assert/strict";
-import { CHANGES_FORMAT_LEVEL, DEFAULT_LEADER_PRIORITY } from "../../../src/base/mod.ts";
+import { DEFAULT_LEADER_PRIORITY } from "../../../src/base/mod.ts";
+import { CHANGES_FORMAT_LEVEL } from "../../../src/model/mod.ts";
 import type { Node } from "../../../src/node/mod.ts";
 import { assertLinearizable } from "../../lin/checker.ts";
 import { itemsIn } from "../../support/state.ts";

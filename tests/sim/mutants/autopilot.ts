@@ -10,7 +10,7 @@ export const AUTOPILOT_MUTANTS: readonly Mutant[] = [
   {
     name: "autopilot-promises-twice",
     story: "A replica supports two founders with the same name.",
-    ...of("autopilot/founding.ts"),
+    ...of("server/autopilot/founding.ts"),
     find: 'if (promise !== "" && promise !== claim) {',
     replace: "if (false) {",
     expects: /a second cluster was founded/,
@@ -18,7 +18,7 @@ export const AUTOPILOT_MUTANTS: readonly Mutant[] = [
   {
     name: "autopilot-majority-founds",
     story: "A majority of the initial members founds a cluster if DNS lists no others.",
-    ...of("autopilot/founding.ts"),
+    ...of("server/autopilot/founding.ts"),
     find: "const { self, initialMembers, ports: { random } } = options;",
     replace: `const { self, ports: { random } } = options;
       const isListed = (name) => name === self || survey.found.some((one) => one.name === name);
@@ -41,7 +41,7 @@ export const AUTOPILOT_MUTANTS: readonly Mutant[] = [
   {
     name: "quota-forgotten-by-snapshots",
     story: "A node that has loaded a snapshot accepts writes that the others refuse.",
-    ...of("kv/store.ts"),
+    ...of("state/kv/store.ts"),
     find: "this.#followQuota();\n    this.#timeSetting = stored",
     replace: "this.#timeSetting = stored",
     expects: /disagrees about entry/,
@@ -49,7 +49,7 @@ export const AUTOPILOT_MUTANTS: readonly Mutant[] = [
   {
     name: "autopilot-half-discarded-data",
     story: "A replica that was killed while it joined starts on what is left of its data.",
-    ...of("autopilot/volume.ts"),
+    ...of("server/autopilot/volume.ts"),
     find: 'this.#state.stage !== "joining" || ',
     replace: "true || ",
     net: "tests/sim/replicas/replicas_test.ts",

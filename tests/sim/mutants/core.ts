@@ -3,7 +3,7 @@
 import type { Mutant } from "./mutant.ts";
 
 function of(file: string): Pick<Mutant, "file" | "net"> {
-  return { file: `src/raft/${file}`, net: "core" };
+  return { file: `src/consensus/raft/${file}`, net: "core" };
 }
 
 export const CORE_MUTANTS: readonly Mutant[] = [
@@ -275,7 +275,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
   {
     name: "forks-are-not-contradictions",
     story: "Nodes exchange their histories, but never find that these contradict each other.",
-    file: "src/raft/history.ts",
+    file: "src/consensus/raft/history.ts",
     find: "if (index === Infinity) return false;",
     replace: "if (index > 0) return false;",
     net: "tests/node/integrity/forks_test.ts",
@@ -284,7 +284,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
   {
     name: "two-majorities-both-serve",
     story: "A former sole voter and its grown cluster do not notice that each has a majority.",
-    file: "src/raft/history.ts",
+    file: "src/consensus/raft/history.ts",
     find: "return needed(one) + needed(other) <= shared;",
     replace: "return needed(one) + needed(other) < 0;",
     net: "tests/node/integrity/forks_test.ts",
@@ -294,7 +294,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
   {
     name: "accepts-anything-below-its-commit",
     story: "A follower does not compare the terms of entries that it has committed.",
-    file: "src/raft/core.ts",
+    file: "src/consensus/raft/core.ts",
     find: "if (index > this.#commit) return true;",
     replace: "if (index >= 0) return true;",
     net: "tests/node/integrity/forks_test.ts",

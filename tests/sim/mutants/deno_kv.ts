@@ -10,7 +10,7 @@ export const DENO_KV_MUTANTS: readonly Mutant[] = [
   {
     name: "deno-sum-forgets-value",
     story: "A sum stores its operand.",
-    ...of("kv/commands/transaction.ts"),
+    ...of("state/kv/commands/transaction.ts"),
     find: "item && draft.loadIfShort(item, BINARY_NUMBER_BYTES_MAX)",
     replace: "null",
     expects: /sums and keys differ/,
@@ -18,7 +18,7 @@ export const DENO_KV_MUTANTS: readonly Mutant[] = [
   {
     name: "deno-stamp-of-earlier-entry",
     story: "A key gets the versionstamp of the write before.",
-    ...of("kv/commands/transaction.ts"),
+    ...of("state/kv/commands/transaction.ts"),
     find: "stampedKey(step.key, draft.revision)",
     replace: "stampedKey(step.key, draft.revision - 1)",
     expects: /wrong versionstamp/,
@@ -26,7 +26,7 @@ export const DENO_KV_MUTANTS: readonly Mutant[] = [
   {
     name: "deno-step-at-level-1",
     story: "A new step is written while nodes of the older version take part.",
-    ...of("service/service.ts"),
+    ...of("api/service/service.ts"),
     find: "const level = requiredLevel(transaction);",
     replace: "const level = 1;",
     suits: (swarm) => swarm.counters > 0 && swarm.level === 1,
@@ -35,7 +35,7 @@ export const DENO_KV_MUTANTS: readonly Mutant[] = [
   {
     name: "deno-stale-ranges",
     story: "Ranges are read without asking the leader.",
-    ...of("service/service.ts"),
+    ...of("api/service/service.ts"),
     find: "const failed = await linearize(this.#replica, this.#commands.deadline());",
     replace: "const failed = null;",
     suits: (swarm) =>
@@ -45,7 +45,7 @@ export const DENO_KV_MUTANTS: readonly Mutant[] = [
   {
     name: "deno-watch-misses-change",
     story: "A watch of keys reports only their first values.",
-    ...of("service/watch/key_watch.ts"),
+    ...of("api/service/watch/key_watch.ts"),
     find: "(item?.revision ?? 0) !== this.#revisions[at]",
     replace: "this.#revisions[at] === undefined",
     expects: /a watch is wrong about/,

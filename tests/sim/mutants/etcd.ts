@@ -3,7 +3,7 @@
 import type { Swarm } from "../swarm.ts";
 import type { Mutant } from "./mutant.ts";
 
-const WATCHES = "service/watch/range_watches.ts";
+const WATCHES = "api/service/watch/range_watches.ts";
 
 function of(file: string, suits = (_: Swarm) => true): Pick<Mutant, "file" | "net" | "suits"> {
   const usesEtcd = ({ etcdClients, oldNodes }: Swarm) => etcdClients > 0 && oldNodes === 0;
@@ -58,7 +58,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
   {
     name: "etcd-event-twice",
     story: "A transaction that changes a key twice causes two events.",
-    ...of("kv/history/change_reader.ts"),
+    ...of("state/kv/history/change_reader.ts"),
     find: "const key = latin1Text(change.key);",
     replace: "const key = String(change.position);",
     expects: /events up to .* of the model/,
@@ -70,14 +70,14 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     find: "changes = withoutOmitted(batch.changes, request);",
     replace:
       "changes = batch.changes.filter((one) => one.item || one.revision !== state.compacted);",
-    net: "tests/service/watch/range_watches_test.ts",
+    net: "tests/api/service/watch/range_watches_test.ts",
     only: "deletion of the compacted",
     expects: /the deletion is lost/,
   },
   {
     name: "etcd-quiet-span-hides-changes",
     story: "A resumed watch skips to the end of a quiet span, although it is before its start.",
-    ...of("service/watch/quiet_spans.ts", ({ limits }) => limits.historyBytes <= 50_000),
+    ...of("api/service/watch/quiet_spans.ts", ({ limits }) => limits.historyBytes <= 50_000),
     find: "span.id === digest && span.after <= revision",
     replace: "span.id === digest",
     net: "tests/api/etcd/quiet_watches_test.ts",
@@ -88,7 +88,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     name: "etcd-revision-differs-after-crash",
     story: "After a restart, a node takes its snapshot for the state of all earlier revisions.",
     // Other clients would notice it first.
-    ...of("kv/store.ts", (swarm) => restarts(swarm) && swarm.expiring + swarm.watchers === 0),
+    ...of("state/kv/store.ts", (swarm) => restarts(swarm) && swarm.expiring + swarm.watchers === 0),
     find: "new History(data, history)",
     replace: "new History(data, { ...history, floor: 0, blocks: [] })",
     expects: /has wrong items/,
@@ -96,7 +96,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
   {
     name: "etcd-revision-goes-back-after-crash",
     story: "A read names the revision of the last change, which a restart forgets.",
-    ...of("service/kv/actions.ts", restarts),
+    ...of("api/service/kv/actions.ts", restarts),
     find: "ok({ revision: present.revision, result: result.value })",
     replace: "ok({ revision: state.work && present.revision, result: result.value })",
     suits: (swarm) =>
@@ -108,7 +108,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
   {
     name: "etcd-paused-leader-reads",
     story: "A node that takes itself for the leader, such as a paused one, reads without asking.",
-    file: "src/service/kv/actions.ts",
+    file: "src/api/service/kv/actions.ts",
     net: "sim",
     scenario: "racingReads",
     find: 'if (options.consistency === "linearizable" || ',
@@ -126,7 +126,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
   {
     name: "etcd-old-count-is-present",
     story: "A read of an earlier revision counts the items that have been created since.",
-    ...of("kv/history/revision_view.ts"),
+    ...of("state/kv/history/revision_view.ts"),
     find: "present - query.count",
     replace: "present",
     expects: /has wrong items/,
@@ -134,8 +134,8 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
   {
     name: "etcd-late-expiry-ignores-renewal",
     story: "A lease that was renewed after the leader had found it expired ends nevertheless.",
-    file: "src/kv/store.ts",
-    net: "tests/kv/commands/action_test.ts",
+    file: "src/state/kv/store.ts",
+    net: "tests/state/kv/commands/action_test.ts",
     only: "ends a lease at its time",
     find: "(leases.get(id)?.expiresMs ?? Infinity) <= this.timeMs",
     replace: "leases.get(id) !== undefined",
@@ -155,7 +155,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
   {
     name: "etcd-lease-at-level-1",
     story: "An item is put into a lease while nodes of the older version take part.",
-    file: "src/service/service.ts",
+    file: "src/api/service/service.ts",
     net: "sim",
     find: "(commands.hasLevel(ETCD_API_FORMAT_LEVEL)\n",
     replace: "(true\n",

@@ -14,7 +14,7 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
   {
     name: "index-merge-keeps-the-later-change",
     story: "A merge of runs keeps the item that a key's last change replaced, and not its first.",
-    file: "src/kv/history/index/runs.ts",
+    file: "src/state/kv/history/index/runs.ts",
     ...INDEXED,
     find: "of inputs) sorter.add(",
     replace: "of inputs.toReversed()) sorter.add(",
@@ -23,7 +23,7 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
   {
     name: "index-run-used-beyond-its-span",
     story: "A query uses a run that begins before its revision.",
-    file: "src/kv/history/index/query.ts",
+    file: "src/state/kv/history/index/query.ts",
     ...INDEXED,
     find: "end === run.end && !isAfter(after, run.after)",
     replace: "end === run.end",
@@ -46,7 +46,7 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
   {
     name: "fetch-takes-erased-changes",
     story: "A node fetches erased changes from a peer that has not erased them yet.",
-    file: "src/kv/history/backfill.ts",
+    file: "src/state/kv/history/backfill.ts",
     net: "tests/node/history/fetcher_test.ts",
     only: "erased history",
     find: "found.start.revision > erasedUntil ?",

@@ -4,7 +4,7 @@
  */
 
 import { exploreCrashes } from "../../crash/explore.ts";
-import { explore } from "../../raft/explore/explore.ts";
+import { explore } from "../../consensus/raft/explore/explore.ts";
 import { OLDEST_DENO } from "../../support/other_denos.ts";
 import { runReplicas } from "../replicas/run.ts";
 import { runSeed } from "../run.ts";

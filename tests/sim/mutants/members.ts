@@ -32,7 +32,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: "member-promoted-without-data",
     story: "A new node becomes a voter before it has the data.",
-    ...of("members/rules.ts"),
+    ...of("consensus/members/rules.ts"),
     find: ' === "voter" && ready.has(learner.id);',
     replace: ' === "voter";',
     expects: /becomes a voter without any data/,
@@ -40,7 +40,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: "member-unbound-voter",
     story: "A new voter is proposed without its data directory.",
-    ...of("members/rules.ts"),
+    ...of("consensus/members/rules.ts"),
     find: "const more = [...voters, learner];",
     replace: 'const more = [...voters, { ...learner, directory: "" }];',
     scenario: "worstDay",
@@ -49,7 +49,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: "member-learner-counts-for-majority",
     story: "The copy of a learner counts for the majority that commits an entry.",
-    file: "src/raft/replication.ts",
+    file: "src/consensus/raft/replication.ts",
     net: "core",
     find: "const held = core.membership.voters.map(",
     replace: "const held = [...core.membership.voters, ...core.membership.learners].map(",
@@ -74,7 +74,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: "member-gone-while-voter",
     story: "A voter leaves the member registry while Raft still counts it.",
-    ...of("members/rules.ts"),
+    ...of("consensus/members/rules.ts"),
     find: "if (!isVoter(membership, entry.id)) {",
     replace: "if (entry.id !== leader) {",
     expects: /never: a healthy cluster/,
@@ -82,7 +82,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: "member-last-voter-removed",
     story: "The last voter may be removed.",
-    ...of("members/rules.ts"),
+    ...of("consensus/members/rules.ts"),
     find: "if (staying.length === 0) return ",
     replace: "if (staying.length === 0) return null && ",
     expects: /all voters are leaving/,
@@ -90,7 +90,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: "member-change-on-old-registry",
     story: "A change takes effect although another one came after it was checked.",
-    ...of("members/records.ts"),
+    ...of("consensus/members/records.ts"),
     find: "checks: [registryRevisionCheck(registry.revision), ...authors],",
     replace: "checks: [],",
     expects: /has admitted another one/,

@@ -5,7 +5,7 @@
 import { hasFaults, type Mutant } from "./mutant.ts";
 
 function of(file: string): Pick<Mutant, "file" | "net"> {
-  return { file: `src/raft/${file}`, net: "sim" };
+  return { file: `src/consensus/raft/${file}`, net: "sim" };
 }
 
 export const PROTOCOL_MUTANTS: readonly Mutant[] = [
@@ -104,7 +104,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: "read-without-round",
     story: "A leader answers reads without a confirmation that it still leads.",
-    file: "src/raft/reads.ts",
+    file: "src/consensus/raft/reads.ts",
     net: "sim",
     scenario: "racingReads",
     find: "    if (round > confirmedFor(core, leadership, id)) continue;\n",
@@ -132,7 +132,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: "read-joins-departed-batch",
     story: "Reads join a batch whose request was already sent, so that their index is too old.",
-    file: "src/raft/reads.ts",
+    file: "src/consensus/raft/reads.ts",
     net: "sim",
     scenario: "racingReads",
     find: "through: reads.ticket,",
@@ -151,10 +151,10 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: "closes-tcp-under-a-tls-write",
     story: "A deadline closes the TCP socket, and leaves its TLS socket open for a deferred write.",
-    file: "src/platform/workarounds/sockets.ts",
+    file: "src/server/platform/workarounds/sockets.ts",
     find: "socket.emit(DESTROYING);",
     replace: "",
-    net: "tests/platform/workarounds/sockets_test.ts",
+    net: "tests/server/platform/workarounds/sockets_test.ts",
     needsOldestDeno: true,
     expects: /the runtime panics: RefCell already/,
   },

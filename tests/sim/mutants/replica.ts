@@ -143,7 +143,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "transaction-in-part",
     story: "A transaction leaves out the first of its changes.",
-    ...of("kv/store.ts"),
+    ...of("state/kv/store.ts"),
     find: "for (const mutation of mutations) this.#mutate(mutation);",
     replace: "for (const mutation of mutations.slice(1)) this.#mutate(mutation);",
     suits: (swarm) => swarm.tellers > 1 && swarm.delayMsMax === 20,
@@ -152,7 +152,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "list-without-a-round",
     story: "A linearizable list is served like a stale one.",
-    ...of("service/service.ts"),
+    ...of("api/service/service.ts"),
     find: "const failed = await this.#catchUp(options);",
     replace: 'const failed = await this.#catchUp({ consistency: "stale" });',
     suits: (swarm) => swarm.tellers > 1 && swarm.delayMsMax === 20,
@@ -225,7 +225,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "applied-index-not-in-snapshot",
     story: "An image lacks its applied index, so that a restart applies some entries again.",
-    ...of("kv/snapshot/loader.ts"),
+    ...of("state/kv/snapshot/loader.ts"),
     find: "    this.#data.restoreCounters(applied, reader.u64());",
     replace: "    this.#data.restoreCounters(applied - 1, reader.u64());",
     suits: (swarm) =>
@@ -235,7 +235,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "records-not-in-snapshot",
     story: "A snapshot does not contain the records, so that a restart loses tokens and policies.",
-    ...of("kv/data.ts"),
+    ...of("state/kv/data.ts"),
     find: "      records: this.records.all(),",
     replace: "      records: [],",
     suits: (swarm) =>
@@ -245,7 +245,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "rules-outlive-their-name",
     story: "A revocation leaves the rules about the name, and its next holder gets them.",
-    ...of("service/auth/revocation.ts"),
+    ...of("api/service/auth/revocation.ts"),
     find: "(endsName && isRuleAbout(rule, name)) ||",
     replace: "",
     suits: (swarm) => swarm.changesAccess,
@@ -254,7 +254,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "snapshot-not-frozen",
     story: "Later entries change the state while a snapshot of it is written.",
-    ...of("kv/items/views.ts"),
+    ...of("state/kv/items/views.ts"),
     find: "items.order.freeze()",
     replace: "items.order.runs",
     suits: (swarm) =>
@@ -264,7 +264,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "time-not-in-snapshot",
     story: "Images lack the cluster time.",
-    ...of("kv/snapshot/loader.ts"),
+    ...of("state/kv/snapshot/loader.ts"),
     find: "    this.#data.restoreCounters(applied, reader.u64());",
     replace: "    this.#data.restoreCounters(applied, 0 * reader.u64());",
     suits: (swarm) =>
@@ -274,7 +274,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "clock-in-apply",
     story: "Each node applies a command with the time of its own clock.",
-    ...of("kv/store.ts"),
+    ...of("state/kv/store.ts"),
     find: "command.timeMs + this.#timeSetting.correctionMs",
     replace:
       "command.timeMs + this.#timeSetting.correctionMs + Math.floor(performance.now() % 100)",
@@ -283,7 +283,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "revision-counts-per-key",
     story: "Revisions count the writes of a key, so that they repeat after it was deleted.",
-    ...of("kv/store.ts"),
+    ...of("state/kv/store.ts"),
     find: "[this.applied, leaseIdOfLifetime(lifetime)]",
     replace: "[(this.find(key)?.revision ?? 0) + 1, leaseIdOfLifetime(lifetime)]",
     suits: (swarm) => swarm.etcdClients > 0,
@@ -292,7 +292,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "snapshot-shares-slots",
     story: "A write changes an item that a snapshot in progress still refers to.",
-    ...of("kv/data.ts"),
+    ...of("state/kv/data.ts"),
     find: "    this.views.keep(slot, stored);\n",
     replace: "",
     suits: (swarm) =>
@@ -302,7 +302,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "half-a-command",
     story: "A command is applied although its check fails.",
-    ...of("kv/store.ts"),
+    ...of("state/kv/store.ts"),
     find:
       '      return { kind: "checkFailed", check, revision: this.#revisionOf(checks[check] as Check) };',
     replace: "      for (const one of mutations) this.#mutate(one);\n" +
@@ -312,7 +312,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "watch-passes-over-a-gap",
     story: "A watch continues although the history no longer contains its position.",
-    ...of("kv/history/change_reader.ts"),
+    ...of("state/kv/history/change_reader.ts"),
     find: "this.#nextBlock(cursor, range), (found)",
     replace:
       "this.#nextBlock(this.#history.hasAllAfter(cursor) ? cursor : endOf(this.#history.floor), range), (found)",
@@ -326,7 +326,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "watch-resumes-at-now",
     story: "A watch with a cursor starts with the next change instead.",
-    ...of("service/watch/watch.ts"),
+    ...of("api/service/watch/watch.ts"),
     find: "const { after = now } = request;",
     replace: "const after = now;",
     suits: (swarm) => swarm.watchers > 0,
@@ -335,7 +335,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "history-older-than-the-snapshot",
     story: "After loading an image, a node reports a complete history.",
-    ...of("kv/store.ts"),
+    ...of("state/kv/store.ts"),
     find: "{ floor: data.applied,",
     replace: "{ floor: 0,",
     // Nodes of an older version start from images. Other clients would notice the gap first.
@@ -349,7 +349,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "requests-not-in-snapshot",
     story:
       "A snapshot does not contain the idempotency keys, so that a repeated request happens twice.",
-    ...of("kv/data.ts"),
+    ...of("state/kv/data.ts"),
     find: "      requests: this.requests.frozen(limits.snapshotBlockBytes - BLOCK_PREFIX_BYTES),",
     replace: "      requests: [],",
     suits: (swarm) =>
@@ -359,7 +359,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "request-remembered-by-its-taker",
     story: "Idempotency keys are not remembered.",
-    ...of("kv/store.ts"),
+    ...of("state/kv/store.ts"),
     find: "    requests.add(name, { proof, outcome, timeMs: this.timeMs });\n",
     replace: "",
     suits: (swarm) => swarm.counters > 1,
@@ -368,7 +368,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "expires-too-early",
     story: "An item expires up to half a second early, together with others.",
-    ...of("kv/items/expiries.ts"),
+    ...of("state/kv/items/expiries.ts"),
     find: "this.#items.expiresMs(slot) > timeMs)",
     replace: "this.#items.expiresMs(slot) > timeMs + 500)",
     suits: (swarm) => swarm.expiring > 0,
@@ -377,7 +377,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "expires-by-each-nodes-clock",
     story: "Each node uses its own clock to decide which items have expired.",
-    ...of("kv/store.ts"),
+    ...of("state/kv/store.ts"),
     find: "this.#data.expiries.due(this.timeMs, mutation.countMax)",
     replace:
       "this.#data.expiries.due(this.timeMs - Math.floor(performance.now() % 100), mutation.countMax)",
@@ -387,7 +387,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "rewritten-item-stays-due",
     story: "An item that is written again without a lifetime keeps its old expiry time.",
-    ...of("kv/data.ts"),
+    ...of("state/kv/data.ts"),
     find: "item.expiresMs ?? 0, lease);",
     replace: "item.expiresMs || this.#items.expiresMs(slot), lease);",
     suits: (swarm) => swarm.expiring > 0,
@@ -396,7 +396,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "expiry-not-in-snapshot",
     story: "The image does not contain expiry times.",
-    ...of("kv/snapshot_data.ts"),
+    ...of("state/kv/snapshot_data.ts"),
     find: "      if (stored.expiresMs !== 0) expiries.add(stored);\n",
     replace: "",
     suits: (swarm) =>
@@ -406,7 +406,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "lifetime-starts-over",
     story: "Lifetimes start again when a node loads an image.",
-    ...of("kv/snapshot/loader.ts"),
+    ...of("state/kv/snapshot/loader.ts"),
     find: "      const expiresMs = reader.u64();",
     replace: "      const expiresMs = reader.u64() + 1_000;",
     suits: (swarm) =>
@@ -438,7 +438,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "backup-without-latest-writes",
     story: "A backup begins without asking the leader for the latest acknowledged write.",
-    ...of("service/admin/administration.ts"),
+    ...of("api/service/admin/administration.ts"),
     find: 'await linearizeInService(replica, deadline()) ?? access.check(caller, "admin");',
     replace: "null;",
     suits: (swarm) => swarm.backups && hasFaults(swarm, "slowNetwork"),
@@ -447,7 +447,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "restored-revisions-reused",
     story: "A restored cluster assigns the revisions after its backup again.",
-    ...of("members/restored.ts"),
+    ...of("consensus/members/restored.ts"),
     find: "const REVISIONS_SKIPPED = 1e12;",
     replace: "const REVISIONS_SKIPPED = 1;",
     suits: (swarm) => swarm.backups,
@@ -456,8 +456,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "recovery-from-the-longest-log",
     story: "A recovery uses the longest log, even if another one has a later term.",
-    file: "src/setup/recover/recover.ts",
-    net: "tests/setup/recover/recover_test.ts",
+    file: "src/server/setup/recover/recover.ts",
+    net: "tests/server/setup/recover/recover_test.ts",
     only: "even if another one is longer",
     find: "return one.term > other.term ||",
     replace: "return one.index > other.index ||",

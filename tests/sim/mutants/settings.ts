@@ -14,7 +14,7 @@ export const SETTINGS_MUTANTS: readonly Mutant[] = [
   {
     name: "settings-kind-unchecked",
     story: "Any JSON may replace a boolean.",
-    ...of("base/kept_type.ts"),
+    ...of("model/kept_type.ts"),
     find: "if (after === before)",
     replace: "if (after !== undefined)",
     expects: /judged by the wrong type/,
@@ -22,7 +22,7 @@ export const SETTINGS_MUTANTS: readonly Mutant[] = [
   {
     name: "settings-type-dropped",
     story: "A write that fits is stored with its default type.",
-    ...of("kv/store.ts"),
+    ...of("state/kv/store.ts"),
     find: "if (typed.value !== put) mutations",
     replace: "if (typed.value === put) mutations",
     expects: /has lost its type|judged by the wrong type/,
@@ -30,7 +30,7 @@ export const SETTINGS_MUTANTS: readonly Mutant[] = [
   {
     name: "settings-large-import-cut",
     story: "A transaction ends after as many steps as earlier format levels allow.",
-    ...of("kv/commands/transaction.ts"),
+    ...of("state/kv/commands/transaction.ts"),
     find: "of steps.entries()",
     replace: "of steps.slice(0, 1_100).entries()",
     expects: /half of an import/,

@@ -13,7 +13,7 @@ export const SHARING_MUTANTS: readonly Mutant[] = [
     name: "lock-ignores-the-queue",
     story:
       "A waiter holds the lock as soon as the key before it has gone, without reading the queue.",
-    ...of("service/locks/contender.ts"),
+    ...of("api/service/locks/contender.ts"),
     find: "this.#before = before\n",
     replace: "this.#before = before && this.revision === 0\n",
     expects: /two hold the lock/,
@@ -22,7 +22,7 @@ export const SHARING_MUTANTS: readonly Mutant[] = [
     name: "lock-withdrawn-from-holder",
     story:
       "A call that gives up deletes its key, although a repeated call has got the lock with it.",
-    ...of("service/locks/contender.ts"),
+    ...of("api/service/locks/contender.ts"),
     find: "ifStep([isAt(this.#before)], [",
     replace: "ifStep([], [",
     expects: /has taken the lock from its holder/,
@@ -30,7 +30,7 @@ export const SHARING_MUTANTS: readonly Mutant[] = [
   {
     name: "sharing-unseen-lease-is-free",
     story: "A caller may use any lease that its node has not seen yet.",
-    ...of("kv/store.ts"),
+    ...of("state/kv/store.ts"),
     find: "owner.revision > sender.asOf;",
     replace: "false;",
     expects: /by greedy changes the lease/,
@@ -38,7 +38,7 @@ export const SHARING_MUTANTS: readonly Mutant[] = [
   {
     name: "sharing-replicas-are-strangers",
     story: "Only the very caller that was granted a lease counts as its owner.",
-    ...of("service/kv/leases.ts"),
+    ...of("api/service/kv/leases.ts"),
     find: "access.actsFor(caller, owner);",
     replace: "false;",
     expects: /cannot use its application's lease/,
@@ -46,7 +46,7 @@ export const SHARING_MUTANTS: readonly Mutant[] = [
   {
     name: "sharing-no-lease-reserve",
     story: "A full pool of leases refuses everybody.",
-    ...of("kv/store.ts"),
+    ...of("state/kv/store.ts"),
     find: "leases.pool.fits(sender.account, 1, sender)",
     replace: "leases.size < limits.leasesMax",
     expects: /gets no lease beside the greedy caller/,
@@ -54,7 +54,7 @@ export const SHARING_MUTANTS: readonly Mutant[] = [
   {
     name: "sharing-one-request-queue",
     story: "The requests of all callers push each other out.",
-    ...of("kv/requests.ts"),
+    ...of("state/kv/requests.ts"),
     find: "if (end <= 0) return NO_ACCOUNT;",
     replace: "if (end < Infinity) return NO_ACCOUNT;",
     expects: /is executed twice/,
@@ -62,7 +62,7 @@ export const SHARING_MUTANTS: readonly Mutant[] = [
   {
     name: "sharing-prefix-starts-empty",
     story: "A quota that is set or loaded does not count the items that exist.",
-    ...of("kv/prefix_quotas.ts"),
+    ...of("state/kv/prefix_quotas.ts"),
     find: "?? this.#measure(prefix);",
     replace: "?? 0;",
     expects: /miscounts the prefix/,
@@ -70,7 +70,7 @@ export const SHARING_MUTANTS: readonly Mutant[] = [
   {
     name: "sharing-sender-at-level-3",
     story: "A command names its sender while nodes of the older version take part.",
-    ...of("service/commands.ts", 3),
+    ...of("api/service/commands.ts", 3),
     find: "!this.hasLevel(SHARING_FORMAT_LEVEL) || account === NO_ACCOUNT",
     replace: "account === NO_ACCOUNT",
     expects: /is of level 4, but the cluster is not/,

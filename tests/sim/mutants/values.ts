@@ -36,7 +36,7 @@ export const VALUE_MUTANTS: readonly Mutant[] = [
   {
     name: "increment-keeps-first-change",
     story: "A start from an increment takes the first change of a key instead of the last.",
-    ...of("kv/history/index/sorter.ts", ({ limits }) => limits.historyBytes > 1_000),
+    ...of("state/kv/history/index/sorter.ts", ({ limits }) => limits.historyBytes > 1_000),
     find: "const last = this.#order[to - 1] as number;",
     replace: "const last = this.#order[_] as number;",
     expects: /the increment \d+ of \w+: the image should have the digest/,
@@ -44,7 +44,7 @@ export const VALUE_MUTANTS: readonly Mutant[] = [
   {
     name: "values-name-not-synced",
     story: "A checkpoint names a value file whose name is not durable in the directory.",
-    ...of("values/writer.ts", () => true),
+    ...of("state/values/writer.ts", () => true),
     find: "    if (created > this.#durableNames) await disk.syncDirectory(path);\n",
     replace: "",
     expects: /the checkpoint \d+ of \w+ lacks the value/,
@@ -63,7 +63,7 @@ export const VALUE_MUTANTS: readonly Mutant[] = [
   {
     name: "values-of-history-deleted",
     story: "A value file is released while the history refers to a replaced value in it.",
-    ...of("kv/history/history.ts", freesFiles),
+    ...of("state/kv/history/history.ts", freesFiles),
     find: "    if (previous !== null) this.#files.needUntil(previous, revision);\n",
     replace: "",
     expects: /claims a history after \d+, but/,
@@ -83,7 +83,7 @@ export const VALUE_MUTANTS: readonly Mutant[] = [
     name: "values-served-unchecked",
     story: "A quick read returns a value without comparing its checksum.",
     ...of(
-      "values/loader.ts",
+      "state/values/loader.ts",
       (swarm) =>
         swarm.damagesValues && swarm.nodes >= 3 && !swarm.memberChanges &&
         !swarm.faults.includes("bitFlip") && !swarm.neverBlocks && swarm.cacheBytes === 0 &&
@@ -97,7 +97,7 @@ export const VALUE_MUTANTS: readonly Mutant[] = [
   {
     name: "values-moved-after-overwrite",
     story: "Cleaning moves a value whose item was overwritten while the value was read.",
-    file: "src/kv/data.ts",
+    file: "src/state/kv/data.ts",
     net: "tests/node/maintenance/cleaner_test.ts",
     find: "present?.file !== stored.file || present.offset !== stored.offset",
     replace: "present === undefined",
@@ -107,7 +107,7 @@ export const VALUE_MUTANTS: readonly Mutant[] = [
     name: "values-lacking-in-apply",
     story: "An entry is applied although a value that it needs has not been read.",
     ...of(
-      "kv/store.ts",
+      "state/kv/store.ts",
       (swarm) => swarm.neverBlocks && swarm.tellers > 0 && swarm.cacheBytes === 0,
     ),
     find: "    if (values.isLacking) return null;\n",

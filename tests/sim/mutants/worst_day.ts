@@ -10,7 +10,7 @@ export const WORST_DAY_MUTANTS: readonly Mutant[] = [
   {
     name: "worst-day-backups-known-by-name",
     story: "A cluster takes all backups with its name for its own.",
-    ...of("backup/keep/keeper.ts"),
+    ...of("storage/backup/keep/keeper.ts"),
     find: " && id.startsWith(name.id);",
     replace: " && id !== this.#options.sharedId;",
     expects: /the newest valid backup of a cluster is gone/,
@@ -18,7 +18,7 @@ export const WORST_DAY_MUTANTS: readonly Mutant[] = [
   {
     name: "worst-day-joined-node-founds",
     story: "A restored node that had joined founds a cluster of its own.",
-    ...of("members/restored.ts"),
+    ...of("consensus/members/restored.ts"),
     find: "if (!isOfJoinedNode && !isInPlace(own)) return ok(listed);",
     replace: "return ok(listed);",
     expects: /a write in a second cluster/,
@@ -51,7 +51,7 @@ export const WORST_DAY_MUTANTS: readonly Mutant[] = [
   {
     name: "worst-day-invitation-used-twice",
     story: "Two users who log in at the same moment both get a token.",
-    ...of("service/auth/logins.ts"),
+    ...of("api/service/auth/logins.ts"),
     find: "[LOGINS.isAt(name, login.revision)];",
     replace: "[];",
     expects: /has given two tokens/,

@@ -5,9 +5,9 @@
  */
 
 import assert from "node:assert/strict";
-import { loadRuleEvaluator } from "../../../src/access/mod.ts";
+import { loadRuleEvaluator } from "../../../src/model/access/mod.ts";
 import type { Result } from "../../../src/base/mod.ts";
-import { nobody, Service, type ServiceError } from "../../../src/service/mod.ts";
+import { nobody, Service, type ServiceError } from "../../../src/api/service/mod.ts";
 import { authOptions } from "../../support/auth_options.ts";
 import { type ActorOptions, anyOf, Repeater } from "../actor.ts";
 import { Asking, TIMEOUT_MS } from "../asking.ts";

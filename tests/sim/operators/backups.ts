@@ -11,19 +11,19 @@
 
 import assert from "node:assert/strict";
 import { sleep } from "../../../src/base/mod.ts";
-import type { KvState } from "../../../src/kv/mod.ts";
+import type { KvState } from "../../../src/state/kv/mod.ts";
 import type { Backup } from "../../../src/node/mod.ts";
-import { nativeHash } from "../../../src/platform/mod.ts";
-import { majority } from "../../../src/raft/mod.ts";
-import { nobody } from "../../../src/service/mod.ts";
-import { openRecovery } from "../../../src/setup/mod.ts";
+import { nativeHash } from "../../../src/server/platform/mod.ts";
+import { majority } from "../../../src/consensus/raft/mod.ts";
+import { nobody } from "../../../src/api/service/mod.ts";
+import { openRecovery } from "../../../src/server/setup/mod.ts";
 import { disksOf } from "../../support/disks_of.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 import { LARGE_MACHINE } from "../../support/sim_host.ts";
 import { StoredBackup } from "../../support/stored_backup.ts";
 import { itemsIn } from "../../support/state.ts";
-import { UnreadableError } from "../../../src/values/mod.ts";
+import { UnreadableError } from "../../../src/state/values/mod.ts";
 import { Asking } from "../asking.ts";
 import { isWrong } from "../faults/wrong_data.ts";
 import type { Swarm } from "../swarm.ts";

@@ -5,7 +5,7 @@
  */
 
 import assert from "node:assert/strict";
-import { nobody, Service } from "../../../src/service/mod.ts";
+import { nobody, Service } from "../../../src/api/service/mod.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import type { SimCluster } from "../../support/sim_cluster.ts";
 import type { Swarm } from "../swarm.ts";

@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { utf8 } from "../../../src/base/mod.ts";
-import { nobody } from "../../../src/service/mod.ts";
+import { nobody } from "../../../src/api/service/mod.ts";
 import { SUBFOLDERS } from "../../../src/storage/directory/initialise.ts";
 import type { SimDisk } from "../../support/sim_disk.ts";
 import { type ActorOptions, Repeater } from "../actor.ts";

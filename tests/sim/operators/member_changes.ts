@@ -10,24 +10,19 @@
  */
 
 import assert from "node:assert/strict";
-import {
-  hex,
-  locationText,
-  MULTI_INVITE_FORMAT_LEVEL,
-  type Result,
-  sleep,
-} from "../../../src/base/mod.ts";
+import { hex, locationText, type Result, sleep } from "../../../src/base/mod.ts";
+import { MULTI_INVITE_FORMAT_LEVEL } from "../../../src/model/mod.ts";
 import {
   entryOf,
   matchesRegistry,
   type StoredRegistry,
   storedRegistry,
-} from "../../../src/members/mod.ts";
+} from "../../../src/consensus/members/mod.ts";
 import type { Node } from "../../../src/node/mod.ts";
 import { clusterId } from "../../../src/node/core/options.ts";
-import { nativeHash } from "../../../src/platform/mod.ts";
-import { isVoter, majority, type Membership } from "../../../src/raft/mod.ts";
-import { nobody, type Service, type ServiceError } from "../../../src/service/mod.ts";
+import { nativeHash } from "../../../src/server/platform/mod.ts";
+import { isVoter, majority, type Membership } from "../../../src/consensus/raft/mod.ts";
+import { nobody, type Service, type ServiceError } from "../../../src/api/service/mod.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import type { SimCluster } from "../../support/sim_cluster.ts";
 import { Asking } from "../asking.ts";

@@ -6,8 +6,8 @@
  */
 
 import assert from "node:assert/strict";
-import { LEVELS } from "../../../src/base/mod.ts";
-import { nobody } from "../../../src/service/mod.ts";
+import { LEVELS } from "../../../src/model/mod.ts";
+import { nobody } from "../../../src/api/service/mod.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import type { SimCluster } from "../../support/sim_cluster.ts";
 import { Asking, TIMEOUT_MS } from "../asking.ts";

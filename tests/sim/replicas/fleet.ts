@@ -4,10 +4,10 @@
  */
 
 import assert from "node:assert/strict";
-import { Autopilot, statefulSetPodNames } from "../../../src/autopilot/mod.ts";
+import { Autopilot, statefulSetPodNames } from "../../../src/server/autopilot/mod.ts";
 import { type Log, NetworkError, sleep } from "../../../src/base/mod.ts";
 import { type Node, type Ports, startNode } from "../../../src/node/mod.ts";
-import { nativeHash } from "../../../src/platform/mod.ts";
+import { nativeHash } from "../../../src/server/platform/mod.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
 import { SimDisk } from "../../support/sim_disk.ts";
 import { LARGE_MACHINE, SimHost } from "../../support/sim_host.ts";

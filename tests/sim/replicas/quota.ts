@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/mod.ts";
-import type { Mutation } from "../../../src/kv/mod.ts";
+import type { Mutation } from "../../../src/state/kv/mod.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
 import type { Fleet } from "./fleet.ts";
 

@@ -1,7 +1,7 @@
 /** A few seeds, and the cases in which replicas must wait for an operator. */
 
 import assert from "node:assert/strict";
-import { entryOf } from "../../../src/members/mod.ts";
+import { entryOf } from "../../../src/consensus/members/mod.ts";
 import { Node } from "../../../src/node/node.ts";
 import { DNS, Fleet, type Pod } from "./fleet.ts";
 import { runReplicas } from "./run.ts";

@@ -8,13 +8,13 @@
 
 import assert from "node:assert/strict";
 import { ok, type Result, utf8 } from "../../../src/base/mod.ts";
-import { itemsOf, rangeStep } from "../../../src/service/locks/queue.ts";
+import { itemsOf, rangeStep } from "../../../src/api/service/locks/queue.ts";
 import {
   type KeyValue,
   nobody,
   type Service,
   type ServiceError,
-} from "../../../src/service/mod.ts";
+} from "../../../src/api/service/mod.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 import { LARGE_MACHINE } from "../../support/sim_host.ts";

@@ -5,9 +5,10 @@
  */
 
 import assert from "node:assert/strict";
-import { type Result, SHARING_FORMAT_LEVEL, sleep, utf8 } from "../../../src/base/mod.ts";
-import type { Service, ServiceError } from "../../../src/service/mod.ts";
-import { ADMIN, APP_1, APP_2, GREEDY, SOLO, type Tenant } from "../../service/kv/tenants.ts";
+import { type Result, sleep, utf8 } from "../../../src/base/mod.ts";
+import { SHARING_FORMAT_LEVEL } from "../../../src/model/mod.ts";
+import type { Service, ServiceError } from "../../../src/api/service/mod.ts";
+import { ADMIN, APP_1, APP_2, GREEDY, SOLO, type Tenant } from "../../api/service/kv/tenants.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import type { SimCluster } from "../../support/sim_cluster.ts";
 import type { Asking } from "../asking.ts";

@@ -6,9 +6,9 @@
 
 import assert from "node:assert/strict";
 import { ok, prefixEnd, sleep, utf8 } from "../../../src/base/mod.ts";
-import { type Command, itemVersionOrRevision, type KvState } from "../../../src/kv/mod.ts";
-import type { Service } from "../../../src/service/mod.ts";
-import type { Tenant } from "../../service/kv/tenants.ts";
+import { type Command, itemVersionOrRevision, type KvState } from "../../../src/state/kv/mod.ts";
+import type { Service } from "../../../src/api/service/mod.ts";
+import type { Tenant } from "../../api/service/kv/tenants.ts";
 import type { CallersOptions } from "./callers.ts";
 import { itemsIn } from "../../support/state.ts";
 

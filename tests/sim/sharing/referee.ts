@@ -10,26 +10,21 @@
  */
 
 import assert from "node:assert/strict";
-import {
-  latin1Text,
-  limits,
-  prefixEnd,
-  SHARING_FORMAT_LEVEL,
-  withReserve,
-} from "../../../src/base/mod.ts";
+import { latin1Text, limits, prefixEnd, withReserve } from "../../../src/base/mod.ts";
+import { SHARING_FORMAT_LEVEL } from "../../../src/model/mod.ts";
 import {
   decodeCommand,
   type KvState,
   type Lease,
   type Outcome,
   type TimestampedCommand,
-} from "../../../src/kv/mod.ts";
+} from "../../../src/state/kv/mod.ts";
 import {
   CALLER_EVICTIONS_BLOCK_TAG,
   OWNED_LEASES_BLOCK_TAG,
-} from "../../../src/kv/snapshot_data.ts";
-import { blocksOf } from "../../kv/twins.ts";
-import { APP_1, APP_2, GREEDY, SOLO } from "../../service/kv/tenants.ts";
+} from "../../../src/state/kv/snapshot_data.ts";
+import { blocksOf } from "../../state/kv/twins.ts";
+import { APP_1, APP_2, GREEDY, SOLO } from "../../api/service/kv/tenants.ts";
 import { valueOf } from "../../support/value_of.ts";
 import { itemsIn } from "../../support/state.ts";
 import { LockReferee } from "./locks.ts";

@@ -4,10 +4,11 @@
  */
 
 import assert from "node:assert/strict";
-import { type Clock, LEVELS } from "../../../src/base/mod.ts";
+import type { Clock } from "../../../src/base/mod.ts";
+import { LEVELS } from "../../../src/model/mod.ts";
 import type { Node } from "../../../src/node/mod.ts";
-import { type Access, Service } from "../../../src/service/mod.ts";
-import { ADMIN, tenantAccess } from "../../service/kv/tenants.ts";
+import { type Access, Service } from "../../../src/api/service/mod.ts";
+import { ADMIN, tenantAccess } from "../../api/service/kv/tenants.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 import { LARGE_MACHINE } from "../../support/sim_host.ts";

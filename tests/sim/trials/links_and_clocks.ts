@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/mod.ts";
-import type { Lifetime } from "../../../src/kv/mod.ts";
+import type { Lifetime } from "../../../src/state/kv/mod.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import type { SimCluster } from "../../support/sim_cluster.ts";
 import type { Nemesis } from "../faults/nemesis.ts";

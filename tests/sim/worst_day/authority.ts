@@ -7,8 +7,8 @@ import assert from "node:assert/strict";
 import {
   storedAuthority,
   storedCertificates,
-} from "../../../src/service/auth/authority_records.ts";
-import { createAuthority, nobody } from "../../../src/service/mod.ts";
+} from "../../../src/api/service/auth/authority_records.ts";
+import { createAuthority, nobody } from "../../../src/api/service/mod.ts";
 import { fakeSigner } from "../../support/fake_signer.ts";
 import { MemoryLog } from "../../support/memory_log.ts";
 import type { Commands } from "./commands.ts";

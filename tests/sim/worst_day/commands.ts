@@ -6,8 +6,8 @@
 import assert from "node:assert/strict";
 import { limits, type Result } from "../../../src/base/mod.ts";
 import type { Node } from "../../../src/node/mod.ts";
-import { nativeHash } from "../../../src/platform/mod.ts";
-import { PolicyInForce, Service, type ServiceError } from "../../../src/service/mod.ts";
+import { nativeHash } from "../../../src/server/platform/mod.ts";
+import { PolicyInForce, Service, type ServiceError } from "../../../src/api/service/mod.ts";
 import { fakeSigner } from "../../support/fake_signer.ts";
 import { MemoryLog } from "../../support/memory_log.ts";
 import type { Site } from "./site.ts";

@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { locationText } from "../../../src/base/mod.ts";
-import { type NewToken, nobody } from "../../../src/service/mod.ts";
+import { type NewToken, nobody } from "../../../src/api/service/mod.ts";
 import { StoredBackup } from "../../support/stored_backup.ts";
 import { changeAuthority } from "./authority.ts";
 import { type Command, Commands } from "./commands.ts";

@@ -9,7 +9,7 @@
 
 import assert from "node:assert/strict";
 import { sleep } from "../../../src/base/mod.ts";
-import { storedRegistryOfAnyCluster } from "../../../src/members/mod.ts";
+import { storedRegistryOfAnyCluster } from "../../../src/consensus/members/mod.ts";
 import type { Node } from "../../../src/node/mod.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";

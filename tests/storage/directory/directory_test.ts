@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/mod.ts";
-import { nativeDisk, systemClock } from "../../../src/platform/mod.ts";
+import { nativeDisk, systemClock } from "../../../src/server/platform/mod.ts";
 import { parentFolders } from "../../../src/storage/directory/initialise.ts";
 import { MemoryLog } from "../../support/memory_log.ts";
 import { SimDisk } from "../../support/sim_disk.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { ByteWriter, err, ok } from "../../../src/base/mod.ts";
-import type { Entry, LogWrite, Membership } from "../../../src/raft/mod.ts";
+import type { Entry, LogWrite, Membership } from "../../../src/consensus/raft/mod.ts";
 import {
   frameBytes,
   FrameWriter,

@@ -1,7 +1,8 @@
 /** Frames with correct checks but wrong content: newer versions, impossible records. */
 
 import assert from "node:assert/strict";
-import { type ByteWriter, LEVELS } from "../../../src/base/mod.ts";
+import type { ByteWriter } from "../../../src/base/mod.ts";
+import { LEVELS } from "../../../src/model/mod.ts";
 import {
   type FrameKind,
   FrameWriter,

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { DiskError } from "../../../src/base/mod.ts";
-import type { LogWrite } from "../../../src/raft/mod.ts";
+import type { LogWrite } from "../../../src/consensus/raft/mod.ts";
 import { type SalvagedDirectory, salvageDirectory } from "../../../src/storage/repair/salvage.ts";
 import { SimDisk } from "../../support/sim_disk.ts";
 import {

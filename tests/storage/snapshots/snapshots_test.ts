@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { limits, utf8 } from "../../../src/base/mod.ts";
-import type { SnapshotRef } from "../../../src/raft/mod.ts";
+import type { SnapshotRef } from "../../../src/consensus/raft/mod.ts";
 import type { DataDirectory, SnapshotReader } from "../../../src/storage/mod.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
 import { SimDisk } from "../../support/sim_disk.ts";

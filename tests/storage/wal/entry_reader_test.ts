@@ -1,7 +1,7 @@
 /** Reading entries back from the log on disk. */
 
 import assert from "node:assert/strict";
-import type { Entry } from "../../../src/raft/mod.ts";
+import type { Entry } from "../../../src/consensus/raft/mod.ts";
 import { SimDisk } from "../../support/sim_disk.ts";
 import {
   appendAll,

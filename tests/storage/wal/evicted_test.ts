@@ -1,7 +1,7 @@
 /** Recovery leaves the payloads of committed entries on disk, and reads them when they are applied. */
 
 import assert from "node:assert/strict";
-import type { Entry } from "../../../src/raft/mod.ts";
+import type { Entry } from "../../../src/consensus/raft/mod.ts";
 import type { RecoveryLoader } from "../../../src/storage/mod.ts";
 import { SimDisk } from "../../support/sim_disk.ts";
 import {

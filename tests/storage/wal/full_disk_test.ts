@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { limits } from "../../../src/base/mod.ts";
-import type { Entry } from "../../../src/raft/mod.ts";
+import type { Entry } from "../../../src/consensus/raft/mod.ts";
 import { openDataDirectory } from "../../../src/storage/mod.ts";
 import { SimDisk } from "../../support/sim_disk.ts";
 import {

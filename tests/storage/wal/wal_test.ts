@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { limits } from "../../../src/base/mod.ts";
-import type { LogWrite } from "../../../src/raft/mod.ts";
+import type { LogWrite } from "../../../src/consensus/raft/mod.ts";
 import { SimDisk } from "../../support/sim_disk.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 import {

@@ -11,9 +11,10 @@
  * and Raft installs that checkpoint in place of the leader's snapshot.
  */
 
-import { CHECKPOINT_FORMAT_LEVEL, limits } from "../../../base/mod.ts";
-import type { SnapshotChunk } from "../../../peers/mod.ts";
-import type { Index, NodeId } from "../../../raft/mod.ts";
+import { limits } from "../../../base/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL } from "../../../model/mod.ts";
+import type { SnapshotChunk } from "../../../consensus/peers/mod.ts";
+import type { Index, NodeId } from "../../../consensus/raft/mod.ts";
 import { snapshotLevelOf } from "../../../storage/mod.ts";
 import { LoadingIntake } from "./loading.ts";
 import { IntakeProgress } from "./progress.ts";

@@ -1,8 +1,8 @@
 /** Loads an arriving snapshot directly into a new state, without storing a snapshot file. */
 
 import { assert } from "../../../base/mod.ts";
-import type { SnapshotChunk } from "../../../peers/mod.ts";
-import type { NodeId } from "../../../raft/mod.ts";
+import type { SnapshotChunk } from "../../../consensus/peers/mod.ts";
+import type { NodeId } from "../../../consensus/raft/mod.ts";
 import { type IntakeContext, isOf, type Replies } from "./replies.ts";
 import { StateReceiver } from "./state_receiver.ts";
 

@@ -1,7 +1,7 @@
 /** Tracks how far the transfer of a snapshot to this node is. */
 
-import type { SnapshotChunk } from "../../../peers/mod.ts";
-import type { IncomingSnapshot } from "../../../wire/mod.ts";
+import type { SnapshotChunk } from "../../../consensus/peers/mod.ts";
+import type { IncomingSnapshot } from "../../../model/wire/mod.ts";
 import type { IntakeContext } from "./replies.ts";
 
 /** A transfer no longer counts as running if nothing of it has arrived for this long. */

@@ -1,7 +1,7 @@
 /** Answers the leader during a snapshot transfer, and passes the finished snapshot to Raft. */
 
-import type { SnapshotChunk } from "../../../peers/mod.ts";
-import type { NodeId } from "../../../raft/mod.ts";
+import type { SnapshotChunk } from "../../../consensus/peers/mod.ts";
+import type { NodeId } from "../../../consensus/raft/mod.ts";
 import { describeWithoutRemedy, type StorageError } from "../../../storage/mod.ts";
 import type { Applier } from "../../core/applier.ts";
 import type { NodeContext } from "../../core/context.ts";

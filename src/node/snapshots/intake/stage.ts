@@ -1,8 +1,8 @@
 /** What a node is doing with a snapshot from the leader. It does one thing at a time. */
 
 import { Transitions } from "../../../base/mod.ts";
-import type { SnapshotChunk } from "../../../peers/mod.ts";
-import type { NodeId } from "../../../raft/mod.ts";
+import type { SnapshotChunk } from "../../../consensus/peers/mod.ts";
+import type { NodeId } from "../../../consensus/raft/mod.ts";
 import type { SnapshotReceiver } from "../../../storage/mod.ts";
 import type { StateReceiver } from "./state_receiver.ts";
 

@@ -13,15 +13,15 @@ import {
   ok,
   type Result,
 } from "../../../base/mod.ts";
-import { type KvState, loadSnapshotData } from "../../../kv/mod.ts";
-import type { Position } from "../../../raft/mod.ts";
+import { type KvState, loadSnapshotData } from "../../../state/kv/mod.ts";
+import type { Position } from "../../../consensus/raft/mod.ts";
 import {
   BackupReader,
   fromDiskError,
   type StorageError,
   storageError,
 } from "../../../storage/mod.ts";
-import type { ValueStore } from "../../../values/mod.ts";
+import type { ValueStore } from "../../../state/values/mod.ts";
 
 export type StateReceiverOptions = {
   readonly clock: Clock;

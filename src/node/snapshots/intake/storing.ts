@@ -3,8 +3,8 @@
  * install it. If a transfer is interrupted, the next one resumes where it stopped.
  */
 
-import type { SnapshotChunk } from "../../../peers/mod.ts";
-import type { Index, NodeId } from "../../../raft/mod.ts";
+import type { SnapshotChunk } from "../../../consensus/peers/mod.ts";
+import type { Index, NodeId } from "../../../consensus/raft/mod.ts";
 import type { IntakeContext, Replies } from "./replies.ts";
 import type { Storing } from "./stage.ts";
 

@@ -1,0 +1,145 @@
+/**
+ * The access rules that are added in the same command as their token.
+ *
+ * A token for some prefixes gets a role of its own, whose name has the token's id. So no later
+ * token inherits its rules, also if a node of an older version revokes it and leaves them.
+ */
+
+import {
+  type Action,
+  type CallerNameAndRoles,
+  isRuleAbout,
+  parseRule,
+  roleSubject,
+  ruleText,
+} from "../../../model/access/mod.ts";
+import { err, type Hash, latin1Text, limits, ok, type Result, utf8 } from "../../../base/mod.ts";
+import { LARGER_COMMANDS_FORMAT_LEVEL } from "../../../model/mod.ts";
+import type { Mutation, Write } from "../../../state/kv/mod.ts";
+import type { Replica } from "../../../node/mod.ts";
+import type { TokenChange } from "../../../model/wire/mod.ts";
+import { refusal, type ServiceError } from "../errors.ts";
+import { existingNames } from "./names.ts";
+import {
+  ENFORCEMENT,
+  POLICY_NEEDS_AUTHENTICATION,
+  type PolicyInForce,
+  ruleRecord,
+  RULES,
+} from "./policy_in_force.ts";
+
+export type TokenRulesOptions = {
+  readonly replica: Replica;
+  readonly hash: Hash;
+  /** The policy of this node. Without it, tokens cannot be limited to prefixes. */
+  readonly policy?: PolicyInForce;
+  /** Whether every client must authenticate. */
+  readonly required?: boolean;
+  /** Whether clients may use certificates of an external CA, whose names are unknown here. */
+  readonly acceptsCertificates?: boolean;
+};
+
+export type TokenGrant = {
+  readonly role: string;
+  /** The key prefixes as literal text, without escapes. `*` stands for all keys. */
+  readonly prefixes: readonly string[];
+  readonly isReadOnly: boolean;
+};
+
+export type PolicyRulesWrite = Write & { readonly rules: readonly string[] };
+
+export const EMPTY_POLICY_RULES_WRITE: PolicyRulesWrite = { checks: [], mutations: [], rules: [] };
+
+const ROLE_LENGTH_MAX = 64;
+
+export function roleOfToken(name: string, id: string): string {
+  return `${name.slice(0, ROLE_LENGTH_MAX - id.length - 1)}.${id}`;
+}
+
+/** Says why others cannot have a role, or null. They would lose it unawares. */
+export function checkRoleShared(role: string): string | null {
+  const isOfToken = /\.[0-9a-f]{12}$/.test(role);
+  return isOfToken ? `The role ${role} belongs to one token, and ends with it.` : null;
+}
+
+/** The rules for a new token with prefixes. */
+export function planAddTokenRules(
+  options: TokenRulesOptions,
+  { role, prefixes, isReadOnly }: TokenGrant,
+): Result<PolicyRulesWrite, ServiceError> {
+  const { replica, hash, policy, required } = options;
+  if (policy === undefined || !(required || ENFORCEMENT.get(replica.state) === true)) {
+    return err(refusal("policyInvalid", POLICY_NEEDS_AUTHENTICATION));
+  }
+  const invalid = whatIsWrong(prefixes);
+  if (invalid !== null) return err(refusal("tokenInvalid", invalid));
+  const words = [...readingWords(replica), ...isReadOnly ? [] : ["write"]];
+  const lines = [...new Set(prefixes)].flatMap((text) => {
+    const prefix = text === "*" ? "" : latin1Text(utf8(text));
+    return words.map((word) => permissionText(role, prefix, word));
+  });
+  if (RULES.names(replica.state).length + lines.length > limits.policyRulesMax) {
+    return err(refusal("recordsFull", `There can be at most ${limits.policyRulesMax} rules.`));
+  }
+  const mutations: Mutation[] = [];
+  for (const line of lines) {
+    const rule = parseRule(line);
+    if (!rule.ok) return err(refusal("tokenInvalid", `The prefix is too long: ${rule.error}.`));
+    mutations.push(RULES.set(ruleRecord(hash, rule.value)));
+  }
+  return ok({ checks: [], mutations, rules: lines });
+}
+
+/** Why a token would not be as limited as its prefixes and `isReadOnly` say, or null. */
+export function checkLimitsHold(
+  { replica, policy }: TokenRulesOptions,
+  { name, roles, isReadOnly }: { name: string; roles: readonly string[]; isReadOnly: boolean },
+): string | null {
+  const permissions = policy?.permissions();
+  if (!permissions?.ok || permissions.value === null) return null;
+  const may = (who: CallerNameAndRoles, actions: readonly Action[]) =>
+    actions.find((action) => permissions.value?.of(who).ranges(action).length);
+  const since = existingNames(replica).get(name);
+  const ofName = may({ name, roles: [], since }, ["admin", "write", "read"]);
+  if (ofName !== undefined) {
+    return `The name ${name} has the permission "${ofName}" already, so prefixes would not limit ` +
+      `the token; use another name, or see "keva token list ${name}".`;
+  }
+  const ofRoles = may({ name: null, roles }, isReadOnly ? ["admin", "write"] : ["admin"]);
+  return ofRoles === undefined
+    ? null
+    : `One of the roles has the permission "${ofRoles}", so ${
+      isReadOnly ? "the token would not be read-only" : "prefixes would not limit the token"
+    }; leave that role out.`;
+}
+
+export function rulesOfName(
+  { policy }: { readonly policy?: PolicyInForce | undefined },
+  name: string,
+): Pick<TokenChange, "rulesOfName"> {
+  const found = (policy?.rules ?? []).map(({ rule }) => rule).filter((rule) =>
+    isRuleAbout(rule, name)
+  );
+  return found.length === 0 ? {} : { rulesOfName: found.map(ruleText) };
+}
+
+/** At format level 1, commands are too small for two rules instead of the one with `consume`. */
+function readingWords({ state }: Replica): string[] {
+  return state.level >= LARGER_COMMANDS_FORMAT_LEVEL ? ["read", "watch"] : ["consume"];
+}
+
+function permissionText(role: string, prefix: string, word: string): string {
+  const subject = roleSubject(role);
+  return ruleText({ kind: "permission", subject, prefix, word, actions: [], effect: "allow" });
+}
+
+function whatIsWrong(prefixes: readonly string[]): string | null {
+  if (prefixes.length > limits.prefixesPerTokenMax) {
+    return `A token is created with at most ${limits.prefixesPerTokenMax} prefixes.`;
+  }
+  if (prefixes.includes("")) return "The prefix is empty: write * for all keys.";
+  if (!prefixes.every((prefix) => prefix.isWellFormed())) return "The prefix is not valid Unicode.";
+  return prefixes.some((prefix) => prefix !== "*" && prefix.endsWith("*"))
+    ? "A prefix matches all keys that begin with it: remove the * at its end."
+    : null;
+}

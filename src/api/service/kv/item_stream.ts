@@ -1,0 +1,64 @@
+/** A result that is too large to keep in memory, and is read while the client takes it. */
+
+import { EMPTY } from "../../../base/mod.ts";
+import { type KeyValue, type StoredItem, withValue } from "../../../state/kv/mod.ts";
+import type { ServiceError } from "../errors.ts";
+import { type RangeReader, valueBytesOf } from "./range_reader.ts";
+
+export type ItemStream = {
+  /**
+   * Each call reads the same items again. If their revision is no longer in the history, or a value
+   * is lost, it ends with null. To measure the result, values of the right length will do, so these
+   * are not read.
+   */
+  (use?: { readonly onlyMeasures: boolean }): AsyncGenerator<readonly KeyValue[] | null, void>;
+  /** Why the stream has ended with null. */
+  failure(): ServiceError;
+  /** The memory that it keeps in use at present. */
+  heldBytes(): number;
+};
+
+type Source = readonly StoredItem[] | (() => AsyncIterable<readonly StoredItem[] | null>);
+
+/** The memory of an item that was found, besides its key and value. */
+const FOUND_ITEM_BYTES = 200;
+
+/** `source` is a list of items, or a function that finds them again, a page at a time. */
+export function streamOf(source: Source, reader: RangeReader, hasValues = true): ItemStream {
+  const isKept = typeof source !== "function";
+  const keptBytes = isKept ? foundBytesOf(source) : 0;
+  let heldBytes = keptBytes;
+  async function* read({ onlyMeasures } = { onlyMeasures: false }): ReturnType<ItemStream> {
+    for await (const page of isKept ? [source] : source()) {
+      if (page === null) return yield null;
+      const pageBytes = heldBytes = foundBytesOf(page);
+      if (!hasValues || onlyMeasures) yield page.map(hasValues ? withZeros : keyOnly);
+      else {
+        let at = 0;
+        for await (const part of reader.loadParts(page)) {
+          if (part === null) return yield null;
+          heldBytes = pageBytes + valueBytesOf(page.slice(at, at += part.length));
+          yield part;
+        }
+      }
+    }
+    heldBytes = keptBytes;
+  }
+  return Object.assign(read, { failure: () => reader.failure, heldBytes: () => heldBytes });
+}
+
+export function keyOnly(stored: StoredItem): KeyValue {
+  return { key: stored.key, item: withValue(stored, EMPTY) };
+}
+
+function foundBytesOf(items: readonly StoredItem[]): number {
+  return items.reduce((sum, { key }) => sum + key.length + FOUND_ITEM_BYTES, 0);
+}
+
+/** Nothing writes to this array, so the system gives it no memory. */
+let zeros = EMPTY;
+
+function withZeros(stored: StoredItem): KeyValue {
+  if (zeros.length < stored.length) zeros = new Uint8Array(2 * stored.length);
+  return { key: stored.key, item: withValue(stored, zeros.subarray(0, stored.length)) };
+}

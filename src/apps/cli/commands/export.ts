@@ -1,0 +1,242 @@
+/** `keva export`: writes items as lines of JSON, or as configuration. */
+
+import { Argument } from "@commander-js/extra-typings";
+import { CommandError, DiskError, printableText, usageError } from "../../../base/mod.ts";
+import { asFolder, isLockKey } from "../../../model/mod.ts";
+import { type Consistency, type KevaClient, KevaError, type Moment } from "../../../client/mod.ts";
+import { isStandardOutput } from "../../../server/host/mod.ts";
+import type { Context } from "../context.ts";
+import { connect, type ConnectOptions } from "../connect/connect.ts";
+import {
+  checkNumberedLists,
+  formatOfFile,
+  formatOption,
+  numberedListsOption,
+} from "../formats/format_option.ts";
+import type { ExportedItem } from "../formats/item_line.ts";
+import { type ItemSink, openSink, type SinkOptions } from "../formats/item_sink.ts";
+import { lossyOption } from "../formats/losses.ts";
+import { cannotWrite } from "../formats/output.ts";
+import { separatorOption } from "../formats/variable_name.ts";
+import { itemCountText, ProgressCounter } from "../io/counter.ts";
+import { runInterruptibly } from "../io/interruption.ts";
+import { keyBase64Option, keyHexOption, parsePrefix } from "../io/key_argument.ts";
+import { warn } from "../io/messages.ts";
+import {
+  clientCommand,
+  consistencyOption,
+  pastRevisionOption,
+  timeoutOption,
+} from "../io/options.ts";
+import { failIfPartial, failUnlessAccepted, partialOption } from "../io/partial.ts";
+import {
+  allKeysOption,
+  checkPrefixGiven,
+  checkPrefixReach,
+  isFolder,
+  rawPrefixOption,
+  SLASH,
+} from "../io/prefix_reach.ts";
+
+const EPILOGUE = `
+All items are from the same moment. You must be allowed to read the whole prefix. A file or
+directory appears only when it is complete. Only you can read a new one; a replaced file keeps its
+owner, group, mode and symbolic link.
+
+In the format jsonl, each line is an object with key, value, contentType and, if the item expires or
+has a lease, expiresMs. Binary keys and values are in base64 as key64 and value64. The other formats
+have only values, with their keys relative to PREFIX, for "keva import --prefix" and for programs.
+They leave out locks. Where a format cannot say what an item means, the export fails, unless you add
+--lossy. The format docker has variables without quotes, for "docker run --env-file".
+
+With --stale, one node writes the items that it has, so it works without a majority of the nodes.
+The latest writes may be missing; "keva status" shows which node has applied the most.
+
+Examples:
+  keva export > all.jsonl
+  keva export shop/ --file .env
+  keva export shop/ --revision 2h
+  keva export shop/ --format dir --file shop
+  keva export --stale --endpoints host1:3801 --file rest.jsonl`;
+
+export function exportCommand(context: Context) {
+  return clientCommand("export")
+    .summary("write keys as a configuration file, a directory or lines of JSON")
+    .description("Writes all items whose keys begin with PREFIX, in key order.")
+    .addArgument(new Argument("[prefix]", "only keys that begin with this (default: all keys)"))
+    .addOption(
+      formatOption("the format to write (default: what the name of the file shows, or jsonl)"),
+    )
+    .option("-f, --file <path>", "write to this file or new directory instead of standard output")
+    .option("--prefix <prefix>", "the same as PREFIX")
+    .addOption(allKeysOption())
+    .addOption(rawPrefixOption())
+    .addOption(partialOption())
+    .addOption(separatorOption())
+    .addOption(numberedListsOption("write a folder with the keys 0, 1 and so on as a list"))
+    .addOption(lossyOption())
+    .addOption(pastRevisionOption(context))
+    .option("--stale", "read from one node only, which may lag behind")
+    .addOption(consistencyOption().hideHelp())
+    .addOption(keyBase64Option("PREFIX"))
+    .addOption(keyHexOption("PREFIX"))
+    .addOption(timeoutOption())
+    .addHelpText("after", EPILOGUE)
+    .action(async (argument, options) => {
+      if (argument !== undefined && options.prefix !== undefined) {
+        throw usageError("give the prefix as an argument or by --prefix, not both");
+      }
+      const { file, prefix: text = argument ?? "" } = options;
+      const named = options.format ?? (file && formatOfFile(file) || undefined);
+      const format = named ?? "jsonl";
+      if (options.format === undefined && format !== "jsonl" && text === "" && !options.all) {
+        throw usageError(
+          `the name ${
+            printableText(file as string)
+          } shows the format ${format}; name a prefix, or add --format jsonl`,
+        );
+      }
+      checkNumberedLists(format, options);
+      if (options.separator !== undefined && format !== "env" && format !== "docker") {
+        throw usageError("--separator is for the names of variables; add --format env");
+      }
+      const given = parsePrefix(text, options);
+      // Only the plain dump goes without a prefix. A program's settings must not get all secrets.
+      if (argument !== undefined || format !== "jsonl") checkPrefixGiven(given, options);
+      if (file === undefined && !options.rawPrefix && FILE_NAME.test(text)) {
+        throw usageError(notAPrefix(text));
+      }
+      const prefix = format === "jsonl" ? given : asFolder(given);
+      const consistency = options.stale ? "stale" : options.consistency;
+      const job = { ...options, prefix, format, isFormatDefault: !named, consistency } as const;
+      if (isStandardOutput(file)) await exportItems(context, job, new AbortController().signal);
+      else {await runInterruptibly(context, "nothing was written", (signal) =>
+          exportItems(context, job, signal));}
+    });
+}
+
+type ExportOptions = ConnectOptions & Omit<SinkOptions, "signal"> & {
+  readonly partial?: true | undefined;
+  readonly rawPrefix?: true | undefined;
+  readonly consistency: Consistency;
+  readonly revision?: Moment | "now" | undefined;
+};
+
+async function exportItems(
+  context: Context,
+  options: ExportOptions,
+  signal: AbortSignal,
+): Promise<void> {
+  const sink = openSink(context, { ...options, signal });
+  const counter = new ProgressCounter(context, { verb: "exported" });
+  try {
+    const client = await connect(context, options);
+    const [job, at] = [{ ...options, context, sink, counter, signal }, options.revision];
+    const revision = at === undefined || at === "now"
+      ? await writeWatched(client, job) ?? await writeListed(client, undefined, job)
+      : await writeListed(client, at, job);
+    await sink.finish();
+    counter.clear();
+    context.stderr.write(`exported ${itemCountText(counter.items)} as of revision ${revision}\n`);
+  } catch (error) {
+    counter.clear();
+    sink.abandon();
+    throw error instanceof DiskError ? cannotWrite(options.file, error) : error;
+  }
+}
+
+/** Without its slash, a folder brings its neighbours, whose keys an import would put back too. */
+function checkNoOtherFolder(key: Uint8Array, { prefix, rawPrefix }: ExportOptions): void {
+  if (rawPrefix || isFolder(prefix) || !key.includes(SLASH, prefix.length)) return;
+  if (asFolder(prefix) !== prefix) checkPrefixReach(prefix, {});
+}
+
+/** Matches a prefix that was probably meant as a file name, as in `keva export all.jsonl`. */
+const FILE_NAME =
+  /^(?:~|\.{1,2})\/|\.(?:jsonl?|ndjson|txt|csv|log|out|data|dump|bak|backup|gz|zst|zip)$/i;
+
+function notAPrefix(text: string): string {
+  return `${printableText(text)} looks like a file; to write to it, put --file before it, and if ` +
+    "it is a prefix, end it with a slash or add --raw-prefix";
+}
+
+type Job = ExportOptions & {
+  readonly context: Context;
+  readonly signal: AbortSignal;
+  readonly sink: ItemSink;
+  readonly counter: ProgressCounter;
+};
+
+type LeaseEnd = (id: string) => Promise<{ readonly expiresMs?: number }>;
+
+/**
+ * Returns a lookup of when each lease expires. Leases are not exported, so their items get that
+ * expiry time instead. Otherwise an imported lock key would hold its lock forever.
+ */
+function leaseEnds({ context, consistency }: Job, keva: KevaClient): LeaseEnd {
+  let known: Promise<ReadonlyMap<string, number>> | undefined;
+  const read = async () => {
+    try {
+      return new Map((await keva.leases()).map(({ id, expiresMs }) => [id, expiresMs]));
+    } catch (error) {
+      // Without a majority, which only a stale export can do without, no lease is renewed.
+      if (!(error instanceof KevaError) || consistency !== "stale") throw error;
+      warn(context, `items with a lease are written as expired: ${error.message}`);
+      return new Map();
+    }
+  };
+  return async (id) => ({
+    expiresMs: (await (known ??= read())).get(id) ?? context.ports.clock.wallTime(),
+  });
+}
+
+async function add(item: ExportedItem, job: Job, leaseEnd: LeaseEnd): Promise<void> {
+  const [{ key, value, lease }, hasItems] = [item, job.format === "jsonl"];
+  checkNoOtherFolder(key, job);
+  if (!hasItems && isLockKey(key, lease)) return;
+  await job.sink.add(lease && hasItems ? { ...item, ...await leaseEnd(lease) } : item);
+  job.counter.add(key.length + value.length);
+}
+
+/**
+ * Writes all items and returns their revision, or null if the caller may not watch them all. The
+ * initial items of a watch are one state, and unlike the pages of a list they need no history.
+ */
+async function writeWatched(keva: KevaClient, job: Job): Promise<number | null> {
+  try {
+    return await writeInitialItems(keva, job);
+  } catch (error) {
+    if (error instanceof KevaError && error.status === 403 && job.counter.items === 0) return null;
+    throw error;
+  }
+}
+
+async function writeInitialItems(keva: KevaClient, job: Job): Promise<number> {
+  const { prefix, consistency, sink, counter, signal } = job;
+  let leaseEnd = leaseEnds(job, keva);
+  const onPartial = failIfPartial(prefix);
+  for await (const event of keva.watch({ prefix, initial: true, consistency, signal, onPartial })) {
+    if (event.kind === "synced") return event.revision;
+    if (event.kind === "put") await add(event, job, leaseEnd);
+    else if (event.kind === "reset") {
+      if (!sink.restart()) throw new CommandError("the connection broke; run it again");
+      leaseEnd = leaseEnds(job, keva); // the new state may have newer leases
+      counter.items = counter.bytes = 0;
+    }
+  }
+  throw new CommandError("the watch ended before all items were sent; run it again");
+}
+
+/** Writes the items of a moment, or of now, and returns their revision. It needs only `read`. */
+async function writeListed(keva: KevaClient, at: Moment | undefined, job: Job): Promise<number> {
+  const { prefix, consistency, signal } = job;
+  const leaseEnd = leaseEnds(job, keva);
+  const onPartial = failUnlessAccepted(prefix, job);
+  const revision = await keva.revision({ at, signal, consistency });
+  for await (
+    const item of keva.list({ prefix, revision, consistency, values: true, signal, onPartial })
+  ) {
+    await add({ ...item, value: item.value as Uint8Array }, job, leaseEnd);
+  }
+  return revision;
+}

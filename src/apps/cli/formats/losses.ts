@@ -1,0 +1,31 @@
+/** What an import or an export cannot carry over unchanged. It fails, unless the user accepts that. */
+
+import { Option } from "@commander-js/extra-typings";
+import { CommandError } from "../../../base/mod.ts";
+import type { Context } from "../context.ts";
+import { warn } from "../io/messages.ts";
+
+const SHOWN_MAX = 20;
+
+export function lossyOption() {
+  return new Option("--lossy", "go on although a value would change its meaning, and say which");
+}
+
+export class Losses {
+  readonly #texts = new Set<string>();
+
+  add(text: string): void {
+    this.#texts.add(text);
+  }
+
+  /** Call it before anything is written. Throws {@link CommandError} unless the losses are accepted. */
+  settle(context: Context, { lossy }: { readonly lossy?: true | undefined }): void {
+    const lines = [...this.#texts];
+    this.#texts.clear();
+    if (lossy || lines.length === 0) return lines.forEach((line) => warn(context, line));
+    if (lines.length > SHOWN_MAX) {
+      lines.splice(SHOWN_MAX, Infinity, `and ${lines.length - SHOWN_MAX} more`);
+    }
+    throw new CommandError(`${lines.join("\n")}\nnothing was written; --lossy accepts this`);
+  }
+}

@@ -1,0 +1,240 @@
+/**
+ * A revert whose earlier items this process holds, because the history lacks them or could drop them
+ * half way. It writes ordinary transactions, with the same checks as a revert on a node.
+ */
+
+import { bytesEqual, bytesText, EMPTY, hasPrefix, limits, printedKey } from "../../base/mod.ts";
+import { growthBytesOf } from "../../model/mod.ts";
+import { coversKey, type KeyPermissions } from "./covered_keys.ts";
+import { pause } from "../deadline.ts";
+import { KevaError } from "../error.ts";
+import type {
+  Bytes,
+  CallOptions,
+  Difference,
+  HistoryRoom,
+  KeyCalls,
+  RevertAnswer,
+  RevertOptions,
+  TransactionStep,
+  Version,
+} from "../types.ts";
+
+/** Keeps a value, and returns the function that reads it again. */
+export type ValueKeeper = (value: Uint8Array) => Promise<() => Promise<Uint8Array>>;
+
+export type RevertCalls = KeyCalls & {
+  historyRoom(options: CallOptions & { prefix?: Bytes }): Promise<HistoryRoom>;
+  permissions(options: CallOptions): Promise<KeyPermissions>;
+};
+
+type Options = Pick<
+  RevertOptions,
+  "prefix" | "conflicts" | "leased" | "asJob" | "signal" | "timeoutMs" | "onProgress"
+>;
+
+type Write = {
+  readonly key: Uint8Array;
+  /** The earlier item, without its value. */
+  readonly item: Version | null;
+  readonly value: Uint8Array | (() => Promise<Uint8Array>);
+  /** The revision that the key must have, where 0 means no item. Undefined requires nothing. */
+  revision: number | undefined;
+  /** Whether the item to replace has a lifetime or a lease, and so may go by itself. */
+  readonly mayLapse: boolean;
+  /** How much more of a quota the write uses. Undefined if the present size is not known. */
+  readonly growthBytes: number | undefined;
+};
+
+/** Each key takes a check and a step. The bytes fit into a request with the default settings. */
+const PART = { keys: limits.operationsPerCommandMax / 2, bytes: 768 * 1024 };
+/** A node needs a moment to drop its history when these writes fill its disk. */
+const FULL_DISK = { waits: 60, waitMs: 500 };
+
+export class HeldRevert {
+  readonly #keep: ValueKeeper | undefined;
+  #waitsLeft = FULL_DISK.waits;
+  readonly #writes: Write[] = [];
+  /** The writes before this index are settled. */
+  #settled = 0;
+
+  /** Without `keep`, the values stay in memory. */
+  constructor(keep?: ValueKeeper) {
+    this.#keep = keep;
+  }
+
+  get needsParts(): boolean {
+    return this.#partAt(0).length < this.#writes.length;
+  }
+
+  /** Plans to give a key, which now has the item `after`, the item `before`. */
+  async add({ key, before, after, afterwards, againAt }: Difference): Promise<void> {
+    const value = before?.value ?? EMPTY;
+    const read = await this.#keep?.(value);
+    const item = before && { ...before, value: EMPTY };
+    const mayLapse = (after?.expiresMs ?? after?.lease) !== undefined;
+    const isSizeUnknown = afterwards === "changed" && before !== null;
+    this.#writes.push({
+      growthBytes: isSizeUnknown ? undefined : growthBytesOf({ key, before, after }),
+      mayLapse,
+      key,
+      item,
+      value: read ?? value,
+      revision: againAt ?? after?.revision ?? 0,
+    });
+  }
+
+  /** The earlier items that `write` may not have stored before it failed. */
+  async *unwrittenItems(): AsyncGenerator<Version & { key: Uint8Array; value: Uint8Array }> {
+    for (const { key, item, value } of this.#writes.slice(this.#settled)) {
+      if (item !== null) yield { ...item, key, value: await valueOf(value) };
+    }
+  }
+
+  async write(client: RevertCalls, options: Options): Promise<RevertAnswer> {
+    if (this.needsParts) await this.#checkAllParts(client, options);
+    // With the shrinking keys first, no part exceeds a quota into which the result fits.
+    this.#writes.sort((a, b) => Math.sign(a.growthBytes ?? 0) - Math.sign(b.growthBytes ?? 0));
+    const done = { reverted: 0, kept: 0, skipped: 0, revisions: [] as number[] };
+    let conflict: Write | undefined;
+    for (let at = 0; at < this.#writes.length; this.#settled = at) {
+      const parts = [this.#partAt(at)];
+      at += (parts[0] as Write[]).length;
+      for (let part; (part = parts.pop());) {
+        const outcome = await this.#send(client, part, options);
+        if (typeof outcome === "number") {
+          done.revisions.push(outcome);
+          done.reverted += part.length;
+          options.onProgress?.(done.reverted);
+        } else if (outcome === "leaseEnded") done.kept++;
+        else if (outcome === "split") parts.push(part.splice(part.length >> 1), part);
+        else if (outcome.mayLapse && outcome.revision !== 0) {
+          outcome.revision = 0;
+          parts.push(part);
+        } else if (await mayOverwrite(client, outcome, options)) {
+          outcome.revision = undefined;
+          parts.push(part);
+        } else {
+          if (!await isReverted(client, outcome)) {
+            done.skipped++;
+            if ((options.conflicts ?? "fail") === "fail") conflict ??= outcome;
+          }
+          // After the first write, this may be the only copy, so the other keys are still reverted.
+          if (conflict && done.reverted === 0) throw conflictAt(conflict);
+          if (part.length > 1) parts.push(part.filter((one) => one !== outcome));
+        }
+      }
+    }
+    if (conflict) throw conflictAt(conflict, "; all keys without such a change were reverted");
+    return done;
+  }
+
+  /** The node would refuse only a later part, and leave the keys half reverted. */
+  async #checkAllParts(client: RevertCalls, { prefix, signal, timeoutMs }: Options): Promise<void> {
+    const call = { ...signal && { signal }, ...timeoutMs && { timeoutMs } };
+    const { write } = await client.permissions(call);
+    const denied = this.#writes.find(({ key }) => !coversKey(write, key));
+    if (denied) {
+      const [message, next] = [
+        `you may not write ${printedKey(denied.key)}`,
+        "Ask an administrator for a rule.",
+      ];
+      throw new KevaError({ code: "forbidden", status: 403, effect: "none", message, next });
+    }
+    const { quotas = [] } = await client.historyRoom({ ...call, ...prefix && { prefix } }).catch(
+      (error) => {
+        // A node before 0.4.0 does not say how much room there is.
+        if (error instanceof KevaError && error.status === 404) return { quotas: [] };
+        throw error;
+      },
+    );
+    for (const { prefix64, freeBytes } of quotas) {
+      const limited = Uint8Array.fromBase64(prefix64);
+      const growthBytes = this.#writes.filter(({ key }) => hasPrefix(key, limited))
+        .reduce((sum, one) => sum + (one.growthBytes ?? -Infinity), 0);
+      if (growthBytes <= Math.max(0, freeBytes)) continue;
+      const message = `the result exceeds a quota by ${bytesText(growthBytes - freeBytes)}`;
+      const next = "Delete items, or raise the quota.";
+      throw new KevaError({ code: "quotaExceeded", status: 507, effect: "none", message, next });
+    }
+  }
+
+  #partAt(start: number): Write[] {
+    let bytes = 0;
+    return this.#writes.slice(start, start + PART.keys).filter(({ key, item }, at) =>
+      (bytes += 2 * key.length + (item?.bytes ?? 0)) <= PART.bytes || at === 0
+    );
+  }
+
+  /** Returns the revision of the write, or the first key that has changed, or why it was refused. */
+  async #send(
+    client: KeyCalls,
+    part: readonly Write[],
+    { asJob, signal, timeoutMs }: Options,
+  ): Promise<number | Write | "split" | "leaseEnded"> {
+    const steps = await Promise.all(part.map(stepOf));
+    const [first, step] = [part[0] as Write, steps[0] as TransactionStep];
+    const call = { asJob, ...signal && { signal }, ...timeoutMs && { timeoutMs } };
+    try {
+      // The longest values fit only into a request of their own, without base64.
+      if (part.length === 1 && step.op === "put") {
+        const check = first.revision === undefined ? {} : { ifRevision: first.revision };
+        const { op: _, key, value, ...about } = step;
+        return (await client.put(key, value, { ...about, ...check, ...call })).revision;
+      }
+      const checked = part.filter(({ revision }) => revision !== undefined);
+      const checks = checked.map((
+        { key, revision = 0 },
+      ) => ({ check: "revision", key, revision } as const));
+      const { revision, failedCheck } = await client.txn({ checks, then: steps }, call);
+      return failedCheck === null ? revision : checked[failedCheck] as Write;
+    } catch (error) {
+      if (!(error instanceof KevaError) || error.effect !== "none") throw error;
+      if (error.code === "diskFull" && this.#waitsLeft-- > 0) {
+        await pause(FULL_DISK.waitMs, signal);
+        return await this.#send(client, part, call);
+      }
+      if (error.code === "conditionFailed") return first;
+      if (error.code === "leaseMissing") return part.length > 1 ? "split" : "leaseEnded";
+      // A node may have a lower limit, and one before 0.4.0 takes no expiry time in a transaction.
+      if (part.length > 1 && (error.status === 413 || error.status === 400)) return "split";
+      throw error;
+    }
+  }
+}
+
+async function valueOf(kept: Write["value"]): Promise<Uint8Array> {
+  return kept instanceof Uint8Array ? kept : await kept();
+}
+
+async function stepOf({ key, item, value: kept }: Write): Promise<TransactionStep> {
+  if (item === null) return { op: "delete", key };
+  const value = await valueOf(kept);
+  const { contentType, lease, expiresMs } = item;
+  const lifetime = lease !== undefined ? { lease } : expiresMs !== undefined && { expiresMs };
+  return { op: "put", key, value, contentType, ...lifetime };
+}
+
+/** Applies the rule for conflicts to a key that has changed since it was compared. */
+async function mayOverwrite(
+  client: KeyCalls,
+  { key, item }: Write,
+  { conflicts, leased }: Options,
+): Promise<boolean> {
+  if (conflicts !== "overwrite") return false;
+  const { lease } = await client.get(key) ?? {};
+  return leased === true || lease === undefined || lease === item?.lease;
+}
+
+/** Whether somebody else has given the key its earlier value. */
+async function isReverted(client: KeyCalls, write: Write): Promise<boolean> {
+  const [step, item] = [await stepOf(write), await client.get(write.key)];
+  if (step.op !== "put") return item === null;
+  return item !== null && item.lease === step.lease &&
+    bytesEqual(item.value, step.value as Uint8Array);
+}
+
+function conflictAt({ key }: Write, more = ""): KevaError {
+  const message = `the key ${printedKey(key)} has changed since it was compared${more}`;
+  return new KevaError({ code: "conditionFailed", effect: "none", message, next: "" });
+}

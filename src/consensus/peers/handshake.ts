@@ -1,0 +1,173 @@
+/**
+ * The first frames of a link. The dialer sends its identity and the node that it wants to reach.
+ * The other side answers with its own identity, or with the reason for refusing the link.
+ *
+ * ```
+ * hello, welcome   kinds 1, 2: magic "KEVA", lowest and highest level u16, cluster id (16 bytes),
+ *                  from, to: texts, data-directory id (16 bytes), boot counter u64; if the lowest
+ *                  level is at least 3: process u32
+ * refusal          kind 3: text
+ * renewal          kind 7: like hello, when the peer moves an existing link to this connection
+ * call             kind 8: like hello, with an empty `to`, for a call instead of a link (`call.ts`)
+ * ```
+ */
+
+import {
+  assert,
+  type ByteReader,
+  bytesEqual,
+  ByteWriter,
+  decode,
+  DecodeError,
+  err,
+  type Hash,
+  hex,
+  ok,
+  printableText,
+  type Result,
+  utf8,
+} from "../../base/mod.ts";
+import { type Levels, PROCESS_ID_FORMAT_LEVEL } from "../../model/mod.ts";
+import type { NodeId } from "../raft/mod.ts";
+import { encodeFrame, type Frame } from "./frame.ts";
+
+const MAGIC = utf8("KEVA");
+const ID_BYTES = 16;
+/** `parseRemoteReason` recognises these words. */
+const NAMESAKE = "claims the identity of this node";
+const SHOWN_CHARACTERS_MAX = 64;
+const HELLO = 1;
+const WELCOME = 2;
+const REFUSAL = 3;
+const RENEWAL = 7;
+const CALL = 8;
+
+/** The identity that this node sends in the handshake of each connection. */
+export type SelfIdentity = {
+  readonly id: NodeId;
+  /** The id of the cluster, 16 bytes long. */
+  readonly cluster: Uint8Array;
+  /** The id of the data directory, 16 bytes long. */
+  readonly directory: Uint8Array;
+  /** How often a node was started on this data directory. */
+  readonly boot: number;
+  /**
+   * A random id of this process, never 0. It tells apart two copies of a data directory whose boot
+   * counters are equal.
+   */
+  readonly process?: number;
+  /** `min` is the current level (format version) of the cluster; `max` is this node's highest. */
+  readonly levels: Levels;
+};
+
+/** The identity that another node has sent in a handshake. */
+export type Greeting = Omit<SelfIdentity, "id"> & { readonly from: NodeId; readonly to: NodeId };
+
+export function encodeHello(hash: Hash, self: SelfIdentity, to: NodeId): Uint8Array {
+  return encodeGreeting(hash, HELLO, self, to);
+}
+
+export function encodeLinkRenewalHello(hash: Hash, self: SelfIdentity, to: NodeId): Uint8Array {
+  return encodeGreeting(hash, RENEWAL, self, to);
+}
+
+export function encodeCallGreeting(hash: Hash, self: SelfIdentity): Uint8Array {
+  return encodeGreeting(hash, CALL, self, "");
+}
+
+export function encodeWelcome(hash: Hash, self: SelfIdentity, to: NodeId): Uint8Array {
+  return encodeGreeting(hash, WELCOME, self, to);
+}
+
+export function encodeRefusal(hash: Hash, reason: string): Uint8Array {
+  return encodeFrame(hash, REFUSAL, new ByteWriter().text(reason).finish());
+}
+
+/** Decodes the first frame from the node that has opened the connection. */
+export function decodeHello(frame: Frame): Result<Greeting, string> {
+  if (![HELLO, RENEWAL, CALL].includes(frame.kind)) {
+    return err("the first frame is not a greeting");
+  }
+  return decode(frame.body, readGreeting);
+}
+
+/** Decodes the answer to this node's greeting; a refusal becomes an error. */
+export function decodeWelcomeOrRefusal(frame: Frame): Result<Greeting, string> {
+  if (frame.kind === WELCOME) return decode(frame.body, readGreeting);
+  if (frame.kind !== REFUSAL) return err("the answer is neither greeting nor refusal");
+  const reason = decode(frame.body, (reader) => reader.text());
+  return err(reason.ok ? `refused: ${printableText(reason.value)}` : reason.error);
+}
+
+export function isCall(frame: Frame): boolean {
+  return frame.kind === CALL;
+}
+
+/** Whether the dialer moves an existing link to this connection. */
+export function isLinkRenewalHello(frame: Frame): boolean {
+  return frame.kind === RENEWAL;
+}
+
+/**
+ * Whether the peer refused the link. `decodeWelcomeOrRefusal` then returns its reason as the error.
+ */
+export function isRefusal(frame: Frame): boolean {
+  return frame.kind === REFUSAL;
+}
+
+/** Checks that `greeting` is for this node. The error is sent to the other side and logged. */
+export function checkGreeting(greeting: Greeting, self: SelfIdentity): Result<void, string> {
+  const { levels, cluster, from, to } = greeting;
+  const name = printableNodeId(from);
+  if (levels.max < self.levels.min) {
+    return err(tooOld(name, { supports: levels.max, needed: self.levels.min }));
+  }
+  if (levels.min > self.levels.max) {
+    return err(tooOld(self.id, { supports: self.levels.max, needed: levels.min }));
+  }
+  if (!bytesEqual(cluster, self.cluster)) {
+    return err(
+      `${name} belongs to cluster ${hex(cluster)}, but ${self.id} to ${hex(self.cluster)}: the ` +
+        "names of their clusters differ, or they were not restored from the same backup with the " +
+        "same --after-revision",
+    );
+  }
+  if (to !== self.id) {
+    return err(`${name} wants to reach ${printableNodeId(to)}, but this is ${self.id}`);
+  }
+  if (from === self.id) return err(`${name} ${NAMESAKE}`);
+  return ok();
+}
+
+function tooOld(name: string, level: { supports: number; needed: number }): string {
+  return `the version of Keva on ${name} is too old for this cluster, which has format version ` +
+    `${level.needed}, while ${name} supports ${level.supports}: install the version of the others`;
+}
+
+/** An unverified node id, shortened and escaped for the log. */
+export function printableNodeId(id: NodeId): string {
+  const text = printableText(id.slice(0, SHOWN_CHARACTERS_MAX));
+  return id.length > SHOWN_CHARACTERS_MAX ? `${text}…` : text;
+}
+
+function encodeGreeting(hash: Hash, kind: number, self: SelfIdentity, to: NodeId): Uint8Array {
+  assert(self.cluster.length === ID_BYTES && self.directory.length === ID_BYTES, "ids of 16 bytes");
+  const body = new ByteWriter().raw(MAGIC).u16(self.levels.min).u16(self.levels.max);
+  body.raw(self.cluster).text(self.id).text(to).raw(self.directory).u64(self.boot);
+  if (self.levels.min >= PROCESS_ID_FORMAT_LEVEL) body.u32(self.process ?? 0);
+  return encodeFrame(hash, kind, body.finish());
+}
+
+function readGreeting(reader: ByteReader): Greeting {
+  if (!bytesEqual(reader.raw(MAGIC.length), MAGIC)) throw new DecodeError("not a Keva node");
+  const greeting = {
+    levels: { min: reader.u16(), max: reader.u16() },
+    cluster: reader.raw(ID_BYTES),
+    from: reader.text(),
+    to: reader.text(),
+    directory: reader.raw(ID_BYTES),
+    boot: reader.u64(),
+  };
+  const process = greeting.levels.min >= PROCESS_ID_FORMAT_LEVEL ? reader.u32() : 0;
+  return process === 0 ? greeting : { ...greeting, process };
+}

@@ -1,0 +1,57 @@
+/** How far the nodes of a cluster are upgraded, and what to do next. */
+
+import { printableText } from "../../base/mod.ts";
+import type { Finding, Member } from "./types.ts";
+
+export type UpgradeState = {
+  /** The format level that the cluster writes. */
+  readonly level: number;
+  /** What the operator has to do; undefined when there is no upgrade to finish. */
+  readonly nextStep: string | undefined;
+  /** The members that lack the new version, or have not answered. */
+  readonly older: readonly Member[];
+};
+
+/** The format level of versions that do not report one. */
+const LEVEL_MIN = 1;
+const FINISH = '"keva upgrade finish"';
+
+export function upgradeState(members: readonly Member[]): UpgradeState {
+  const level = Math.max(...members.map(({ status }) => status?.level ?? LEVEL_MIN));
+  const newest = Math.max(...members.map(({ status }) => status?.levelMax ?? LEVEL_MIN));
+  if (level >= newest) return { level, nextStep: undefined, older: [] };
+  const older = members.filter(({ status }) => (status?.levelMax ?? LEVEL_MIN) < newest);
+  const nextStep = older.length > 0
+    ? `An upgrade is under way. Start ${names(older)} with the new version, then run ${FINISH}.`
+    : `All nodes have the new version. Run ${FINISH} to use what it adds. Until then, they can ` +
+      "return to the old version.";
+  return { level, nextStep, older };
+}
+
+export function upgradeFindings(members: readonly Member[]): Finding[] {
+  const { level, nextStep, older } = upgradeState(members);
+  if (nextStep === undefined) return [];
+  return [{
+    kind: "upgrade",
+    severity: "warning",
+    nodes: older.map(({ id }) => id),
+    problem: "an upgrade is not finished",
+    cause:
+      `The cluster still has format version ${level}, so it cannot use what the new version adds.`,
+    fix: older.length > 0
+      ? `Start ${names(older)} with the new version, and then finish the upgrade:`
+      : "All nodes have the new version. They cannot return to the old one after this:",
+    command: "keva upgrade finish",
+    brief: nextStep,
+  }];
+}
+
+/** The member's version, if known. Two releases report 0.1.0, so their format level is added. */
+export function versionOf({ status }: Member): string | undefined {
+  if (status?.version !== "0.1.0") return status?.version;
+  return `0.1.0+level${status.levelMax ?? LEVEL_MIN}`;
+}
+
+function names(members: readonly Member[]): string {
+  return members.map(({ id }) => printableText(id)).join(" and ");
+}
