@@ -150,3 +150,9 @@ export function parseLeaseIdHex(text: string): bigint | null {
   const digits = /^(?:0x)?([0-9a-f]{1,16})$/i.exec(text)?.[1];
   return digits === undefined ? null : BigInt.asIntN(64, BigInt(`0x${digits}`));
 }
+
+/** Whether commands would take this text for the quoted form of another key, or refuse it. */
+export function looksLikeQuotedKey(text: string): boolean {
+  const quoted = parseQuotedKey(text);
+  return !quoted.ok || quoted.value !== null;
+}

@@ -1,7 +1,7 @@
 /** docs/backup.md: a cluster under writes is saved, and restored to three new nodes. */
 
 import assert from "node:assert/strict";
-import { formatItem } from "../../src/apps/cli/formats/item_line.ts";
+import { formatItem } from "../../src/apps/formats/item_line.ts";
 import { KevaClient } from "../../src/client/mod.ts";
 import { type Cluster, clusterTest, type Node, withCluster } from "./support/cluster.ts";
 import { bytesOf, keyTarget, put, textOf } from "./support/kv.ts";

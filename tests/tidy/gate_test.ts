@@ -134,8 +134,15 @@ Deno.test("every file is in one job; long files exist, run alone and first, and 
 
 Deno.test("the short tests include every folder of src, every protocol and a real cluster", () => {
   const short = testFilesUnder("tests").filter(isShort);
-  // These folders have no tests of their own: simulator and test clusters use them, or they are types.
-  const indirect = ["server/autopilot", "server/memory", "model/wire"];
+  // These folders have no tests of their own: the simulator, test clusters and commands use them, or
+  // they are types.
+  const indirect = [
+    "server/autopilot",
+    "server/memory",
+    "model/wire",
+    "apps/backups",
+    "apps/revert",
+  ];
   const protocols = ["rest", "etcd", "distkv", "deno_kv", "grpc"].map((name) => `api/${name}`);
   const folders = LAYERS.map(({ folder }) => folder).filter((name) => !indirect.includes(name));
   for (const folder of [...folders, ...protocols, "sim", "sim/replicas", "e2e"]) {

@@ -12,7 +12,8 @@ import {
 } from "../../base/mod.ts";
 import { inheritFlags } from "./connect/inherited_flags.ts";
 import type { Context } from "./context.ts";
-import { describeError, formatUsageError, QuietExit, withoutPrivateKeys } from "./error.ts";
+import { formatUsageError, withoutPrivateKeys } from "./error.ts";
+import { describeError, QuietExit } from "../common/mod.ts";
 import { ALIASES } from "./io/aliases.ts";
 import { refuseSecondValues } from "./io/unset_values.ts";
 

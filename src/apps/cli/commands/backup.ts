@@ -15,25 +15,33 @@ import {
 import { OutputError, printableText, unlessAborted, usageError } from "../../../base/mod.ts";
 import type { BackupStream, KevaClient } from "../../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { readBackupItems } from "../backup/backup_items.ts";
+import {
+  encryptionFor,
+  encryptionOfCluster,
+  momentText,
+  openBackupDestination,
+  readBackupItems,
+  saveBackupTo,
+  withBackup,
+} from "../../backups/mod.ts";
 import {
   ageIdentityOption,
   ageRecipientOption,
+  atOption,
   clearTextOption,
-  encryptionFor,
-  encryptionOfCluster,
-} from "../backup/age_keys.ts";
-import { atOption, clusterIdOption, momentText, withBackup } from "../backup/backup_place.ts";
+  clusterIdOption,
+} from "../io/backup_options.ts";
 import { printNotice } from "../io/messages.ts";
 import { verifyCommand } from "./backup_verify.ts";
-import { openBackupDestination, saveBackupTo } from "../backup/stored_backup.ts";
 import { connect } from "../connect/connect.ts";
-import { itemCountText, ProgressCounter, sizeText } from "../io/counter.ts";
+import { ProgressCounter, sizeText } from "../io/counter.ts";
+import { itemCountText } from "../../common/mod.ts";
 import { runInterruptibly } from "../io/interruption.ts";
-import { type ExportedItem, formatItem } from "../formats/item_line.ts";
+import { type ExportedItem, formatItem } from "../../formats/mod.ts";
 import { keyBase64Option, keyHexOption, parsePrefix } from "../io/key_argument.ts";
 import { clientCommand, impliedPrefixOption, timeoutOption } from "../io/options.ts";
 import { allKeysOption, checkPrefixReach, rawPrefixOption } from "../io/prefix_reach.ts";
+import { backupAppOf } from "../connect/backup_app.ts";
 
 const EPILOGUE = `
 A backup contains items, tokens, policy and remembered requests as of one moment, after all writes that
@@ -89,7 +97,7 @@ export function backupCommand(context: Context) {
       if (target === "-" && context.stdout.isTerminal) {
         throw usageError("a backup is no text; send it to a file or a program");
       }
-      const chosen = await encryptionFor(context, options);
+      const chosen = await encryptionFor(backupAppOf(context), options);
       const keva = await connect(context, options);
       // A node may run on this machine, and the backup should not slow down its answers.
       context.lowerPriority();
@@ -99,7 +107,7 @@ export function backupCommand(context: Context) {
         left,
         async (signal) => {
           const encryption = chosen ??
-            encryptionOfCluster(context, await recipientsOf(keva, signal));
+            encryptionOfCluster(backupAppOf(context), await recipientsOf(keva, signal));
           return target === "-"
             ? print(context, keva, { signal, encryption })
             : save(context, keva, { target, signal, encryption });
@@ -145,14 +153,20 @@ function printCommand(context: Context) {
         context,
         "the output is incomplete",
         (signal) =>
-          withBackup(context, { ...options, argument: path, signal, copies: 2 }, (stored) => {
-            if (stored.moment) printNotice(context, `as of ${momentText(context, stored.moment)}`);
-            return readBackupItems(context, {
-              stored,
-              prefix,
-              emit: (items) => emit(items, signal),
-            });
-          }),
+          withBackup(
+            backupAppOf(context),
+            { ...options, argument: path, signal, copies: 2 },
+            (stored) => {
+              if (stored.moment) {
+                printNotice(context, `as of ${momentText(backupAppOf(context), stored.moment)}`);
+              }
+              return readBackupItems(backupAppOf(context), {
+                stored,
+                prefix,
+                emit: (items) => emit(items, signal),
+              });
+            },
+          ),
       );
       await context.stdout.send(lines);
     });
@@ -193,7 +207,7 @@ type Target = {
 };
 
 async function save(context: Context, keva: KevaClient, { target, ...how }: Target): Promise<void> {
-  const { store, name: given } = await openBackupDestination(context, target, how);
+  const { store, name: given } = await openBackupDestination(backupAppOf(context), target, how);
   const backup = await keva.backup({ signal: how.signal, clearText: true });
   const atMs = context.ports.clock.wallTime();
   const { cluster, revision } = backup;
@@ -202,7 +216,7 @@ async function save(context: Context, keva: KevaClient, { target, ...how }: Targ
   const chunks = received(context, backup);
   // Backup jobs are often upgraded after their cluster, and must not fail meanwhile.
   const check = checkBackupOfAnyLevel;
-  const saved = await saveBackupTo(context, { store, name, chunks, check, ...how });
+  const saved = await saveBackupTo(backupAppOf(context), { store, name, chunks, check, ...how });
   const [content, checked] = "newerLevel" in saved
     ? [
       `format version ${saved.newerLevel}`,

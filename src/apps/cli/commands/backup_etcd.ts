@@ -12,14 +12,22 @@ import {
 import { hex, limits, printableText, unlessAborted, utf8 } from "../../../base/mod.ts";
 import { type ImportedUsers, importUsers } from "../../../api/service/mod.ts";
 import type { Context } from "../context.ts";
-import { ageRecipientOption, clearTextOption, encryptionFor } from "../backup/age_keys.ts";
-import { connectEtcd, etcdCommand } from "../backup/etcd_connect.ts";
-import { EtcdCompactedError, EtcdReader } from "../backup/etcd_data.ts";
-import { readEtcdUsers } from "../backup/etcd_users.ts";
-import { type BackupToSave, openBackupDestination, saveBackupTo } from "../backup/stored_backup.ts";
-import { itemCountText, ProgressCounter, sizeText } from "../io/counter.ts";
+import {
+  type BackupToSave,
+  encryptionFor,
+  EtcdCompactedError,
+  EtcdReader,
+  openBackupDestination,
+  readEtcdUsers,
+  saveBackupTo,
+} from "../../backups/mod.ts";
+import { ageRecipientOption, clearTextOption } from "../io/backup_options.ts";
+import { connectEtcd, etcdCommand } from "../connect/etcd.ts";
+import { ProgressCounter, sizeText } from "../io/counter.ts";
+import { itemCountText } from "../../common/mod.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { warn } from "../io/messages.ts";
+import { backupAppOf } from "../connect/backup_app.ts";
 
 const EPILOGUE = `
 Stop the programs that write to etcd first. The backup has all keys at one revision, with their
@@ -49,12 +57,12 @@ export function backupEtcdCommand(context: Context) {
     .addOption(clearTextOption())
     .addHelpText("after", EPILOGUE)
     .action(async (target, options) => {
-      const encryption = await encryptionFor(context, options);
+      const encryption = await encryptionFor(backupAppOf(context), options);
       const etcd = await connectEtcd(context, options);
       await runInterruptibly(context, "nothing was written", async (signal) => {
         try {
           await saveRepeatedly(context, etcd, {
-            ...await openBackupDestination(context, target, { signal, encryption }),
+            ...await openBackupDestination(backupAppOf(context), target, { signal, encryption }),
             signal,
             encryption,
           });
@@ -98,7 +106,7 @@ async function save(context: Context, etcd: EtcdClient, place: Destination): Pro
     : { records: [], users: [], notes: [`users and roles are left out: ${foreign.error.reason}`] };
   const chunks = encodeImportAsBackup(hash, { ...data, records: imported.records });
   const file = { ...place, name, chunks, check: checkBackup };
-  const { size, sizeBytes } = await saveBackupTo(context, file)
+  const { size, sizeBytes } = await saveBackupTo(backupAppOf(context), file)
     .finally(() => counter.clear());
   const path = printableText(pathInStore(place.store, name));
   const leases = reader.leaseCount === 1 ? "1 lease" : `${reader.leaseCount} leases`;

@@ -10,24 +10,23 @@ import {
 } from "../../../storage/backup/mod.ts";
 import { CommandError, printableText } from "../../../base/mod.ts";
 import { timeText } from "../../../model/mod.ts";
-import { ageIdentityOption, readIdentities } from "../backup/age_keys.ts";
-import {
-  clusterIdOption,
-  findPlace,
-  type StoreListing,
-  verifyFiles,
-  warnOfLaterBackup,
-} from "../backup/backup_place.ts";
 import {
   backupDisplayName,
   backupLocation,
   type BackupReadOptions,
   checkBackupFrom,
-  openBackupStore,
+  findPlace,
+  readIdentities,
+  type StoreListing,
+  verifyFiles,
+  warnOfLaterBackup,
   withCounter,
-} from "../backup/stored_backup.ts";
+} from "../../backups/mod.ts";
+import { ageIdentityOption, clusterIdOption } from "../io/backup_options.ts";
+import { backupAppOf, openBackupStore } from "../connect/backup_app.ts";
 import type { Context } from "../context.ts";
-import { itemCountText, sizeText } from "../io/counter.ts";
+import { sizeText } from "../io/counter.ts";
+import { itemCountText } from "../../common/mod.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { warn } from "../io/messages.ts";
 
@@ -57,16 +56,16 @@ export function verifyCommand(context: Context) {
     .addHelpText("after", EPILOGUE)
     .action((argument, flags) =>
       runInterruptibly(context, "nothing is known about the backup", async (signal) => {
-        const identities = await readIdentities(context, flags.ageIdentity);
+        const identities = await readIdentities(backupAppOf(context), flags.ageIdentity);
         const stored = { argument, identities, signal };
-        const place = await findPlace(context, { ...flags, argument, signal });
+        const place = await findPlace(backupAppOf(context), { ...flags, argument, signal });
         if (place !== undefined) return await verifyPlace(context, place, stored);
         const name = printableText(backupDisplayName(argument));
         if (identities.length === 0 && argument.endsWith(ENCRYPTED_SUFFIX)) {
           await compareWithChecksum(context, stored);
           return context.stdout.write(`${name} matches its checksum file. ${BY_CHECKSUM}\n`);
         }
-        const checked = await checkBackupFrom(context, stored);
+        const checked = await checkBackupFrom(backupAppOf(context), stored);
         context.stdout.write(`${name} can be restored: ${contentOf(checked)}\n`);
       })
     );
@@ -81,7 +80,7 @@ async function compareWithChecksum(context: Context, stored: BackupReadOptions):
   const { place, name } = splitLocation(backupLocation(stored.argument));
   const store = await openBackupStore(context, place);
   const checked = await withCounter(
-    context,
+    backupAppOf(context),
     stored.signal,
     ({ pause }) => checkEncryptedFile(store, name, { age: context.age, pause }),
   );
@@ -99,7 +98,7 @@ async function verifyPlace(
 ): Promise<void> {
   const faults: string[] = [];
   for (const files of clusters) {
-    const found = await verifyFiles(context, { store, files }, stored);
+    const found = await verifyFiles(backupAppOf(context), { store, files }, stored);
     const counts = `${files.full.length} full, ${files.changes.length} with changes`;
     const title = `Cluster ${
       printableText(files.cluster)
@@ -114,7 +113,7 @@ async function verifyPlace(
         warn(context, text);
       } else faults.push(text);
     }
-    warnOfLaterBackup(context, files);
+    warnOfLaterBackup(backupAppOf(context), files);
     faults.push(...found.faults);
   }
   if (faults.length === 0) return;

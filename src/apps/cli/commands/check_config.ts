@@ -24,7 +24,7 @@ import {
   withReachableListenAddress,
 } from "../../../server/host/mod.ts";
 import type { Context } from "../context.ts";
-import { openBackupStore } from "../backup/stored_backup.ts";
+import { openBackupStore } from "../connect/backup_app.ts";
 import { isOutsideSandbox, withLocalConfig } from "../connect/local_nodes.ts";
 import { warn } from "../io/messages.ts";
 import {

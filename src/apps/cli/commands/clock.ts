@@ -5,7 +5,7 @@ import type { ClusterStatus } from "../../../client/mod.ts";
 import { durationText } from "../../../model/diagnosis/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
-import { terminalSafeJson } from "../io/json_line.ts";
+import { terminalSafeJson } from "../../common/mod.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 import { table } from "../io/table.ts";
 

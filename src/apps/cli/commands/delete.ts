@@ -6,10 +6,16 @@ import { type KevaClient, KevaError } from "../../../client/mod.ts";
 import { connect } from "../connect/connect.ts";
 import { connectAndName } from "../connect/named_cluster.ts";
 import type { Context } from "../context.ts";
-import { checkWritable, denialOf } from "../history/permission.ts";
+import {
+  checkUndoFits,
+  checkWritable,
+  denialOf,
+  planUndo,
+  type UndoPlan,
+  type UndoScope,
+} from "../../revert/mod.ts";
 import { printUndo, writesAt } from "../history/undo_command.ts";
-import { itemCountText } from "../io/counter.ts";
-import { describeError } from "../error.ts";
+import { describeError, failIfPartial, itemCountText } from "../../common/mod.ts";
 import { keyBase64Option, keyHexOption, parseKey, parsePrefix } from "../io/key_argument.ts";
 import {
   clientCommand,
@@ -18,9 +24,8 @@ import {
   ifRevisionOption,
   timeoutOption,
 } from "../io/options.ts";
-import { failIfPartial } from "../io/partial.ts";
 import { checkPrefixReach, isFolder, rawPrefixOption } from "../io/prefix_reach.ts";
-import { checkUndoFits, planUndo, type UndoPlan, type UndoScope } from "../history/undo_plan.ts";
+import { appOf } from "../io/messages.ts";
 
 const EPILOGUE = `
 Deleting a key that does not exist succeeds. With --prefix, all items are removed in one
@@ -61,11 +66,14 @@ export function deleteCommand(context: Context) {
         const prefix = parsePrefix(text, options);
         checkPrefixReach(prefix, { ...options, all: options.all ?? options.dryRun });
         const { client, flags } = await connectAndName(context, options);
-        const plan = await planUndo(context, client);
+        const plan = await planUndo(appOf(context), client);
         const scope = await checkUndo(context, client, { prefix, plan });
         const target = { prefix, flags, asJob: plan.asJob, scope };
         if (options.dryRun) {
-          checkWritable(context, plan.permissions, { selections: [{ prefix }], dryRun: true });
+          checkWritable(appOf(context), plan.permissions, {
+            selections: [{ prefix }],
+            dryRun: true,
+          });
           return await listKeys(context, client, { prefix, ...options.json && { json: true } });
         }
         const { deleted, revisions } = await deleteAll(client, prefix, plan.asJob).catch(
@@ -109,7 +117,7 @@ async function checkUndo(
   for await (const item of client.list({ prefix })) {
     if ((bytes += historyBytesOf(item.key, item.bytes)) > plan.limitBytes) break;
   }
-  return checkUndoFits(context, plan, bytes) ? "selection" : "none";
+  return checkUndoFits(appOf(context), plan, bytes) ? "selection" : "none";
 }
 
 async function listKeys(

@@ -18,12 +18,12 @@ import {
 import { keyBase64Option, keyHexOption } from "../io/key_argument.ts";
 import { clientCommand, consistencyOption, momentOption, timeoutOption } from "../io/options.ts";
 import { staleOption } from "./list.ts";
-import { ageIdentityOption } from "../backup/age_keys.ts";
-import { clusterIdOption } from "../backup/backup_place.ts";
-import { compareWithBackup } from "../history/backup_differences.ts";
+import { ageIdentityOption, clusterIdOption } from "../io/backup_options.ts";
+import { compareWithBackup } from "../../revert/mod.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { printNotice } from "../io/messages.ts";
 import { noteIfPartial } from "../io/partial.ts";
+import { backupAppOf } from "../connect/backup_app.ts";
 
 const EPILOGUE = `
 ${SELECTION_HELP}
@@ -91,7 +91,7 @@ export function diffCommand(context: Context) {
         await runInterruptibly(
           context,
           "the output is incomplete",
-          (signal) => compareWithBackup(context, client, { ...source, signal, visit }),
+          (signal) => compareWithBackup(backupAppOf(context), client, { ...source, signal, visit }),
         );
       }
       if (isEmpty && selection.key && !json) {

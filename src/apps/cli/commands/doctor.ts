@@ -10,7 +10,7 @@ import {
 } from "../../../model/diagnosis/mod.ts";
 import { flagsForAdvice } from "../connect/named_cluster.ts";
 import type { Context } from "../context.ts";
-import { describeError, QuietExit } from "../error.ts";
+import { describeError, QuietExit } from "../../common/mod.ts";
 import { fetchStatusFromAllNodes } from "../connect/ask_all_nodes.ts";
 import { type ClusterConnectionSettings, resolveConnectionSettings } from "../connect/connect.ts";
 import { adviceWithFlags, type ConnectionFlags, connectionWords } from "../io/connection_flags.ts";

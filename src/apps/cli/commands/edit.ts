@@ -15,11 +15,10 @@ import { kindOf } from "../../../model/mod.ts";
 import { type Item, KevaError, type PutOptions } from "../../../client/mod.ts";
 import { connectAndName } from "../connect/named_cluster.ts";
 import type { Context } from "../context.ts";
-import { describeError } from "../error.ts";
-import { TEXT_TYPE } from "../formats/entry.ts";
+import { describeError, onSignals } from "../../common/mod.ts";
+import { TEXT_TYPE } from "../../formats/mod.ts";
 import { connectionWords } from "../io/connection_flags.ts";
 import { isBlank } from "../io/input.ts";
-import { onSignals } from "../io/interruption.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 

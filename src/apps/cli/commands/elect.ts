@@ -5,7 +5,7 @@ import { CommandError, escapeForTerminal, printedKey, usageError } from "../../.
 import type { Holder } from "../../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { runUntilSignal } from "../io/interruption.ts";
-import { keyValueJsonLine } from "../io/json_line.ts";
+import { keyValueJsonLine } from "../../common/mod.ts";
 import { parseKey } from "../io/key_argument.ts";
 import { connect } from "../connect/connect.ts";
 import { LastingConnection } from "../connect/lasting.ts";
@@ -14,7 +14,7 @@ import {
   lockHolderCommand,
   runWithLock,
   splitAtDoubleDash,
-} from "../programs/lock_holder.ts";
+} from "./lock_holder.ts";
 
 const EPILOGUE = `${LOCK_HOLDER_HELP}
 

@@ -8,27 +8,32 @@ import { isStandardOutput } from "../../../server/host/mod.ts";
 import type { Context } from "../context.ts";
 import { connect, type ConnectOptions } from "../connect/connect.ts";
 import {
-  checkNumberedLists,
+  cannotWrite,
+  type ExportedItem,
   formatOfFile,
+  type ItemSink,
+  openSink,
+  separatorOption,
+  type SinkOptions,
+} from "../../formats/mod.ts";
+import {
+  checkNumberedLists,
   formatOption,
+  lossyOption,
   numberedListsOption,
-} from "../formats/format_option.ts";
-import type { ExportedItem } from "../formats/item_line.ts";
-import { type ItemSink, openSink, type SinkOptions } from "../formats/item_sink.ts";
-import { lossyOption } from "../formats/losses.ts";
-import { cannotWrite } from "../formats/output.ts";
-import { separatorOption } from "../formats/variable_name.ts";
-import { itemCountText, ProgressCounter } from "../io/counter.ts";
+} from "../io/format_options.ts";
+import { ProgressCounter } from "../io/counter.ts";
+import { failIfPartial, failUnlessAccepted, itemCountText } from "../../common/mod.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { keyBase64Option, keyHexOption, parsePrefix } from "../io/key_argument.ts";
-import { warn } from "../io/messages.ts";
+import { appOf, warn } from "../io/messages.ts";
 import {
   clientCommand,
   consistencyOption,
   pastRevisionOption,
   timeoutOption,
 } from "../io/options.ts";
-import { failIfPartial, failUnlessAccepted, partialOption } from "../io/partial.ts";
+import { partialOption } from "../io/partial.ts";
 import {
   allKeysOption,
   checkPrefixGiven,
@@ -37,6 +42,7 @@ import {
   rawPrefixOption,
   SLASH,
 } from "../io/prefix_reach.ts";
+import { StandardOutput } from "../io/export_output.ts";
 
 const EPILOGUE = `
 All items are from the same moment. You must be allowed to read the whole prefix. A file or
@@ -115,7 +121,9 @@ export function exportCommand(context: Context) {
     });
 }
 
-type ExportOptions = ConnectOptions & Omit<SinkOptions, "signal"> & {
+type ExportOptions = ConnectOptions & Omit<SinkOptions, "signal" | "target"> & {
+  readonly file?: string | undefined;
+} & {
   readonly partial?: true | undefined;
   readonly rawPrefix?: true | undefined;
   readonly consistency: Consistency;
@@ -127,7 +135,8 @@ async function exportItems(
   options: ExportOptions,
   signal: AbortSignal,
 ): Promise<void> {
-  const sink = openSink(context, { ...options, signal });
+  const target = isStandardOutput(options.file) ? new StandardOutput(context) : options.file;
+  const sink = openSink(appOf(context), { ...options, target, signal });
   const counter = new ProgressCounter(context, { verb: "exported" });
   try {
     const client = await connect(context, options);

@@ -3,7 +3,7 @@
 import { CommandError, escapeForTerminal, printedKey, usageError } from "../../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
-import { keyValueJsonLine } from "../io/json_line.ts";
+import { keyValueJsonLine } from "../../common/mod.ts";
 import { keyBase64Option, keyHexOption, parseKey, parsePrefix } from "../io/key_argument.ts";
 import {
   clientCommand,

@@ -14,7 +14,7 @@ import {
   SELECTION_HELP,
   selectionArgument,
 } from "../history/selection.ts";
-import { keyValueJsonLine } from "../io/json_line.ts";
+import { keyValueJsonLine } from "../../common/mod.ts";
 import { keyBase64Option, keyHexOption } from "../io/key_argument.ts";
 import { printNotice } from "../io/messages.ts";
 import {

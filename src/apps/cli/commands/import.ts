@@ -16,19 +16,37 @@ import { ALL_PERMISSIONS, coversKey, type KevaClient, KevaError } from "../../..
 import type { Context } from "../context.ts";
 import type { ConnectOptions } from "../connect/connect.ts";
 import { connectAndName, type NamedCluster } from "../connect/named_cluster.ts";
-import { resolvePath } from "../formats/directory.ts";
 import {
-  checkNumberedLists,
+  type Change,
+  checkFitsOneRevision,
+  clashesOf,
+  compare,
+  exceededQuota,
+  type ExportedItem,
   type Format,
   formatOfFile,
+  ImportItemParser,
+  type ImportSource,
+  ITEM_ENCODINGS,
+  ITEM_LINE_BYTES_MAX,
+  type ItemEncoding,
+  ItemImporter,
+  loadConfiguration,
+  Losses,
+  needsParts,
+  readJsonValues,
+  readLines,
+  resolvePath,
+  type SourceItem,
+  store,
+} from "../../formats/mod.ts";
+import {
+  checkNumberedLists,
   formatOption,
+  lossyOption,
   numberedListsOption,
-} from "../formats/format_option.ts";
-import { type Change, changeLines, compare } from "../formats/import_changes.ts";
-import type { ImportSource, SourceItem } from "../formats/import_changes.ts";
-import { checkFitsOneRevision, exceededQuota, needsParts, store } from "../formats/import_store.ts";
-import { Losses, lossyOption } from "../formats/losses.ts";
-import { ItemImporter } from "../formats/item_importer.ts";
+} from "../io/format_options.ts";
+import { changeLines } from "../io/change_lines.ts";
 import {
   printUndo,
   type UndoTarget,
@@ -36,16 +54,21 @@ import {
   type Writes,
   writesAt,
 } from "../history/undo_command.ts";
-import { itemCountText, ProgressCounter } from "../io/counter.ts";
-import { ImportItemParser, ITEM_ENCODINGS, type ItemEncoding } from "../formats/foreign_items.ts";
-import { openInput } from "../io/input.ts";
+import { ProgressCounter } from "../io/counter.ts";
+import { itemCountText } from "../../common/mod.ts";
+import { openInput, readWholeInput } from "../io/input.ts";
 import { abortableChunks, runInterruptibly } from "../io/interruption.ts";
-import { type ExportedItem, ITEM_LINE_BYTES_MAX } from "../formats/item_line.ts";
-import { readJsonValues } from "../formats/json_values.ts";
-import { checkReadable, denialOf } from "../history/permission.ts";
+import {
+  checkReadable,
+  checkUndoFits,
+  checkUndoKept,
+  denialOf,
+  planUndo,
+  type UndoPlan,
+  undoScopeOf,
+} from "../../revert/mod.ts";
 import { parsePrefix } from "../io/key_argument.ts";
-import { readLines } from "../io/lines.ts";
-import { printNotice, warn } from "../io/messages.ts";
+import { appOf, printNotice, warn } from "../io/messages.ts";
 import {
   clientCommand,
   previewValuesOption,
@@ -61,14 +84,6 @@ import {
   type ReachFlags,
 } from "../io/prefix_reach.ts";
 import { mayBeEmpty } from "../io/unset_values.ts";
-import {
-  checkUndoFits,
-  checkUndoKept,
-  planUndo,
-  type UndoPlan,
-  undoScopeOf,
-} from "../history/undo_plan.ts";
-import { clashesOf } from "../formats/import_clashes.ts";
 
 const EPILOGUE = `
 With --prefix, FILE is a directory or a file of .env, Docker's variables, JSON, YAML or TOML. Nested names are joined by
@@ -192,7 +207,7 @@ function parallelFrom(text: string): number {
 
 function formatAt(context: Context, file: string | undefined): Format | undefined {
   if (file === undefined) return undefined;
-  return resolvePath(context, file)?.kind === "directory" ? "dir" : formatOfFile(file);
+  return resolvePath(appOf(context), file)?.kind === "directory" ? "dir" : formatOfFile(file);
 }
 
 async function importConfiguration(
@@ -220,13 +235,21 @@ async function importConfiguration(
   const prefix = options.rawPrefix ? given : asFolder(given);
   if (options.prune) checkPrefixReach(prefix, options);
   else checkPrefixGiven(prefix, options);
-  const { readImportSource } = await import("../formats/configuration.ts");
+  const { readImportSource } = await loadConfiguration();
   const [losses, inParts] = [new Losses(), format === "dir" || options.inParts];
-  const source = await readImportSource(context, { ...options, format, prefix, losses });
+  const missing = "there is nothing to import; name a file, or send it through a pipe";
+  const read = () => readWholeInput(context, { file, missing });
+  const source = await readImportSource(appOf(context), {
+    ...options,
+    read,
+    format,
+    prefix,
+    losses,
+  });
   if (!inParts && source.items.length > limits.importSettingsMax) {
     throw needsParts(`the file has more than ${limits.importSettingsMax} settings`);
   }
-  losses.settle(context, options);
+  losses.settle(appOf(context), options);
   if (source.items.length === 0) {
     const hint = options.prune ? "; to delete all, use keva delete --prefix" : "";
     throw new CommandError(`${emptyInputText(file)}${hint}`);
@@ -247,7 +270,7 @@ async function importChanges(
 ): Promise<void> {
   const { client, flags, under: prefix, inParts, dryRun = false } = options;
   const { stdout } = context;
-  const plan = await planUndo(context, client, prefix);
+  const plan = await planUndo(appOf(context), client, prefix);
   const { asJob, quotas, permissions } = plan;
   for (const { key } of dryRun ? source.items : []) checkReadable(permissions, { key });
   const difference = await compare(client, source, { prefix, dryRun });
@@ -274,10 +297,10 @@ async function importChanges(
     for (const { key } of changes.filter(({ hasOtherEnd }) => hasOtherEnd)) {
       losses.add(`${printedKey(key)} expires or has a lease, and would become permanent`);
     }
-    losses.settle(context, options);
+    losses.settle(appOf(context), options);
   }
   const fits = checkUndoFits(
-    context,
+    appOf(context),
     plan,
     changes.reduce((sum, one) => sum + historyBytesOf(one.key, one.replacedBytes), 0),
   );
@@ -368,7 +391,7 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
     }
     folder = sharedFolder(folder ?? key, key);
     leased ||= about.lease !== undefined;
-    plan = await (planning ??= planUndo(context, client));
+    plan = await (planning ??= planUndo(appOf(context), client));
     const { read, write } = plan.permissions;
     areKeysReadable &&= coversKey(read, key) || !coversKey(write, key);
     const { revision } = await client.put(key, value, { ...about, asJob: plan.asJob });
@@ -410,7 +433,7 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
   if (dryRun) {
     const stored = await withoutEndedLeases(client, items);
     warnOfEndedLeases(context, items.length - stored.length);
-    const { retyped } = await import("../formats/configuration.ts");
+    const { retyped } = await loadConfiguration();
     const source: ImportSource = {
       items: stored,
       replacementOf: (former, item) => item.isUntyped ? retyped(former, item) : item,
@@ -425,7 +448,7 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
   }
   warnOfEndedLeases(context, importer.leaseEnded);
   context.stdout.write(`stored ${itemCountText(counter.items - held - expired)}\n`);
-  if (await checkUndoKept(context, client, { plan, first: written.first })) {
+  if (await checkUndoKept(appOf(context), client, { plan, first: written.first })) {
     printUndo(context, target(), written);
   }
 }

@@ -17,14 +17,14 @@ import {
 } from "../../../server/setup/mod.ts";
 import { loginInvitationText } from "../connect/login_invitation.ts";
 import type { Context } from "../context.ts";
-import { ageIdentityOption } from "../backup/age_keys.ts";
-import { atOption, clusterIdOption, momentText } from "../backup/backup_place.ts";
 import {
-  restoreConfiguredNode,
-  type RestoreFlags,
+  ageIdentityOption,
+  atOption,
+  clusterIdOption,
   reviveRevokedOption,
-} from "../backup/restore_directory.ts";
-import { itemCountText } from "../io/counter.ts";
+} from "../io/backup_options.ts";
+import { momentText, restoreConfiguredNode, type RestoreFlags } from "../../backups/mod.ts";
+import { itemCountText } from "../../common/mod.ts";
 import { warn } from "../io/messages.ts";
 import { addressesText, serveCommandText } from "../io/new_node_text.ts";
 import {
@@ -41,6 +41,7 @@ import {
   warnIfServiceIsBypassed,
 } from "../io/service_text.ts";
 import { serveNode } from "./serve.ts";
+import { backupAppOf } from "../connect/backup_app.ts";
 
 const EPILOGUE = `
 The cluster has keys for its nodes, HTTPS with its own CA, and a policy in which the
@@ -152,9 +153,13 @@ async function restore(
   { from, afterRevision, ...flags }: RestoreFlags & InitSource & { from: string },
 ): Promise<string> {
   const request = { argument: from, asConfigured: true, afterRevision, flags };
-  const { size, revision, moment } = await restoreConfiguredNode(context, config, request);
+  const { size, revision, moment } = await restoreConfiguredNode(
+    backupAppOf(context),
+    config,
+    request,
+  );
   const items = itemCountText(size);
-  const source = moment ? momentText(context, moment) : "the backup";
+  const source = moment ? momentText(backupAppOf(context), moment) : "the backup";
   return `It has the ${items} of ${source}, and its revisions continue after ${revision}.`;
 }
 

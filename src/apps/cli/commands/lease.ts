@@ -7,8 +7,8 @@ import type { Lease } from "../../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
 import { LastingConnection } from "../connect/lasting.ts";
-import { runUntilSignal, untilAnyAborted } from "../io/interruption.ts";
-import { terminalSafeJson } from "../io/json_line.ts";
+import { runUntilSignal } from "../io/interruption.ts";
+import { terminalSafeJson, untilAnyAborted } from "../../common/mod.ts";
 import { printNotice } from "../io/messages.ts";
 import {
   clientCommand,

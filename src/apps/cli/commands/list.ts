@@ -5,7 +5,7 @@ import { escapedValuePreview, limits, printedKey, usageError } from "../../../ba
 import type { ListEntry } from "../../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
-import { keyValueJsonLine } from "../io/json_line.ts";
+import { keyValueJsonLine } from "../../common/mod.ts";
 import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
 import {
   clientCommand,

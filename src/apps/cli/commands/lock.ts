@@ -10,7 +10,7 @@ import {
   lockHolderCommand,
   runWithLock,
   splitAtDoubleDash,
-} from "../programs/lock_holder.ts";
+} from "./lock_holder.ts";
 
 const EPILOGUE = `${LOCK_HOLDER_HELP}
 

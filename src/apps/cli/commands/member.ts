@@ -15,7 +15,7 @@ import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
 import { LastingConnection } from "../connect/lasting.ts";
 import { runInterruptibly } from "../io/interruption.ts";
-import { terminalSafeJson } from "../io/json_line.ts";
+import { terminalSafeJson } from "../../common/mod.ts";
 import {
   clientCommand,
   locationOption,

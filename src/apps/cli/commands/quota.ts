@@ -4,7 +4,7 @@ import { Argument, Command } from "@commander-js/extra-typings";
 import { bytesText, EMPTY, printedKey, usageError } from "../../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
-import { terminalSafeJson } from "../io/json_line.ts";
+import { terminalSafeJson } from "../../common/mod.ts";
 import {
   keyBase64Option,
   type KeyEncodingFlags,

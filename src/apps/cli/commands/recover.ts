@@ -12,6 +12,7 @@ import {
   storedRecipients,
 } from "../../../storage/backup/mod.ts";
 import {
+  catchCommandError,
   CommandError,
   listText,
   printable,
@@ -19,7 +20,7 @@ import {
   shellPath,
   usageError,
 } from "../../../base/mod.ts";
-import { checkedPathFromFlagOrEnv } from "../../../server/host/mod.ts";
+import { checkedPathFromFlagOrEnv, SYSTEM_CONFIG_FILE } from "../../../server/host/mod.ts";
 import {
   carryOverNodeFiles,
   openRecovery,
@@ -29,25 +30,25 @@ import {
 } from "../../../server/setup/mod.ts";
 import type { Context } from "../context.ts";
 import {
-  ageRecipientOption,
-  clearTextOption,
-  encryptionFor,
-  encryptionOfCluster,
-} from "../backup/age_keys.ts";
-import {
   type BackupToSave,
   encodeStateAsBackup,
+  encryptionFor,
+  encryptionOfCluster,
+  newerBackups,
   openBackupDestination,
+  restoreDirectory,
   saveBackupTo,
-} from "../backup/stored_backup.ts";
-import { newerBackups } from "../backup/newer_backups.ts";
-import { restoreDirectory } from "../backup/restore_directory.ts";
-import { onlyLocalDirectory } from "../connect/local_nodes.ts";
+} from "../../backups/mod.ts";
+import { ageRecipientOption, clearTextOption } from "../io/backup_options.ts";
+import { nodeInDirectory, onlyLocalDirectory } from "../connect/local_nodes.ts";
 import { askClusterName } from "../io/cluster_name.ts";
-import { itemCountText, sizeText } from "../io/counter.ts";
+import { sizeText } from "../io/counter.ts";
+import { itemCountText } from "../../common/mod.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { warn } from "../io/messages.ts";
 import { hasUnit, isServiceDirectory, START_SERVICE } from "../io/service_text.ts";
+import type { BackupConfig } from "../../../server/config/mod.ts";
+import { backupAppOf } from "../connect/backup_app.ts";
 
 const EPILOGUE = `
 For a cluster that can never have a majority again, because too many nodes have lost their data. Stop the
@@ -98,7 +99,7 @@ export function recoverCommand(context: Context) {
       if (directories.length === 0) throw usageError("name the data directories that are left");
       const target = checkedPathFromFlagOrEnv(context, { flag: "--to", given: to }) as string;
       const isFile = ["", ENCRYPTED_SUFFIX].some((end) => target.endsWith(BACKUP_SUFFIX + end));
-      const chosen = await encryptionFor(context, flags);
+      const chosen = await encryptionFor(backupAppOf(context), flags);
       if (chosen !== undefined && !isFile) {
         throw usageError(
           `--age-recipient and --clear-text are for a ${BACKUP_SUFFIX} file in --to`,
@@ -117,9 +118,11 @@ export function recoverCommand(context: Context) {
           if (!state.ok) throw new CommandError(printableText(state.error.reason));
           return state.value;
         });
-        const newer = flags.reviveRevoked
-          ? undefined
-          : await newerBackups(context, recovery.found[0].path, loaded.state);
+        const newer = flags.reviveRevoked ? undefined : await newerBackups(
+          backupAppOf(context),
+          backupSettingsOf(context, recovery.found[0].path),
+          loaded.state,
+        );
         if (newer !== undefined && !isFile) {
           throw new CommandError(
             `${newer}; restore from the backups, or give --revive-revoked to go on without their ` +
@@ -164,8 +167,11 @@ async function destinationOf(
   { state }: RecoveredState,
   { target, chosen }: { readonly target: string; readonly chosen: BackupToSave["encryption"] },
 ): Promise<Omit<BackupToSave, "chunks" | "signal">> {
-  const encryption = chosen ?? encryptionOfCluster(context, storedRecipients(state));
-  return { ...await openBackupDestination(context, target, { encryption }), encryption };
+  const encryption = chosen ?? encryptionOfCluster(backupAppOf(context), storedRecipients(state));
+  return {
+    ...await openBackupDestination(backupAppOf(context), target, { encryption }),
+    encryption,
+  };
 }
 
 function report({ stdout }: Context, recovery: Recovery, loaded: RecoveredState): void {
@@ -290,8 +296,12 @@ async function toFile(
   recovered: RecoveredState,
   place: Omit<BackupToSave, "chunks">,
 ): Promise<void> {
-  const { chunks } = encodeStateAsBackup(context, recovered);
-  const { size, sizeBytes } = await saveBackupTo(context, { ...place, chunks, check: checkBackup });
+  const { chunks } = encodeStateAsBackup(backupAppOf(context), recovered);
+  const { size, sizeBytes } = await saveBackupTo(backupAppOf(context), {
+    ...place,
+    chunks,
+    check: checkBackup,
+  });
   const path = printableText(pathInStore(place.store, place.name));
   context.stdout.write(`Wrote ${path} (${itemCountText(size)}, ${sizeText(sizeBytes)}).\n`);
 }
@@ -316,14 +326,18 @@ async function toDirectory(
   const carried = copied.length === 0
     ? ""
     : `It has the ${listText(copied)} of ${printableText(old)}.\n`;
-  const restored = await restoreDirectory(context, encodeStateAsBackup(context, recovered), {
-    self: node,
-    clusterName: cluster,
-    members: [{ id: node }],
-    asConfigured: true,
-    directory,
-    signal,
-  });
+  const restored = await restoreDirectory(
+    backupAppOf(context),
+    encodeStateAsBackup(backupAppOf(context), recovered),
+    {
+      self: node,
+      clusterName: cluster,
+      members: [{ id: node }],
+      asConfigured: true,
+      directory,
+      signal,
+    },
+  );
   const path = printableText(directory);
   const flag = `--working-directory ${shellPath(directory)}`;
   const isService = hasUnit(context) && isServiceDirectory(context, directory);
@@ -337,4 +351,11 @@ async function toDirectory(
       `Its revisions continue after ${restored.revision}.\n` +
       `${carried}${start}\n`,
   );
+}
+
+function backupSettingsOf(context: Context, directory: string): BackupConfig | undefined {
+  // A service's directory that was moved aside has its settings in the service's file.
+  return [{}, { configFile: SYSTEM_CONFIG_FILE }].values()
+    .map((flags) => catchCommandError(() => nodeInDirectory(context, directory, flags)?.backup))
+    .map((found) => found.ok ? found.value : undefined).find((one) => one?.to);
 }

@@ -21,15 +21,15 @@ import {
   selectNodeConfig,
 } from "../../../server/host/mod.ts";
 import type { Context } from "../context.ts";
-import { ageIdentityOption } from "../backup/age_keys.ts";
-import { atOption, clusterIdOption, momentText } from "../backup/backup_place.ts";
 import {
-  restoreConfiguredNode,
-  type RestoredMoment,
+  ageIdentityOption,
+  atOption,
+  clusterIdOption,
   reviveRevokedOption,
-} from "../backup/restore_directory.ts";
+} from "../io/backup_options.ts";
+import { momentText, restoreConfiguredNode, type RestoredMoment } from "../../backups/mod.ts";
 import { withLocalConfig } from "../connect/local_nodes.ts";
-import { itemCountText } from "../io/counter.ts";
+import { itemCountText } from "../../common/mod.ts";
 import {
   afterRevisionOption,
   configFileOption,
@@ -37,6 +37,7 @@ import {
   settingOverrideOption,
   workingDirectoryOption,
 } from "../io/options.ts";
+import { backupAppOf } from "../connect/backup_app.ts";
 
 const EPILOGUE = `
 For a cluster with a keva.toml that lists its nodes. Otherwise use "keva init --from".
@@ -83,7 +84,7 @@ export function restoreCommand(context: Context) {
       const options = withLocalConfig(context, given);
       checkHasConfig(context, options, path);
       const config = selectNodeConfig(context, readConfig(context, options), options);
-      const restored = await restoreConfiguredNode(context, config, {
+      const restored = await restoreConfiguredNode(backupAppOf(context), config, {
         argument: path,
         flags: given,
         isOfJoinedNode: isJoinedNodeConfig(config),
@@ -129,7 +130,7 @@ function resultText(
       : `Prepared ${path} for ${self} of the new cluster ${name}. It gets the ${
         itemCountText(size)
       } from the leader.`,
-    moment !== undefined && `Its data is that of ${momentText(context, moment)}.`,
+    moment !== undefined && `Its data is that of ${momentText(backupAppOf(context), moment)}.`,
     `Its revisions continue after ${revision}.`,
     `The new cluster has ${members.length === 1 ? "one member" : "these members"}: ${
       members.join(", ")

@@ -2,14 +2,20 @@
 
 import { EMPTY, unlessAborted } from "../../../base/mod.ts";
 import type { Context } from "../context.ts";
-import { ageIdentityOption } from "../backup/age_keys.ts";
-import { readBackupItems } from "../backup/backup_items.ts";
-import { atOption, clusterIdOption, momentText, withBackup } from "../backup/backup_place.ts";
-import { connectEtcd, etcdCommand } from "../backup/etcd_connect.ts";
-import { EtcdWriter, PARTLY_WRITTEN } from "../backup/etcd_writer.ts";
-import { itemCountText, ProgressCounter } from "../io/counter.ts";
+import { ageIdentityOption, atOption, clusterIdOption } from "../io/backup_options.ts";
+import {
+  EtcdWriter,
+  momentText,
+  PARTLY_WRITTEN,
+  readBackupItems,
+  withBackup,
+} from "../../backups/mod.ts";
+import { connectEtcd, etcdCommand } from "../connect/etcd.ts";
+import { ProgressCounter } from "../io/counter.ts";
+import { itemCountText } from "../../common/mod.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { printNotice } from "../io/messages.ts";
+import { backupAppOf } from "../connect/backup_app.ts";
 
 const EPILOGUE = `
 etcd must be empty, and have higher revisions than the backup, which "etcdutl snapshot restore
@@ -35,9 +41,11 @@ export function restoreEtcdCommand(context: Context) {
       const writer = new EtcdWriter(etcd, context.ports.clock);
       const counter = new ProgressCounter(context, { verb: "wrote" });
       const restore = (signal: AbortSignal) =>
-        withBackup(context, { ...options, argument, signal, copies: 2 }, (stored) => {
-          if (stored.moment) printNotice(context, `as of ${momentText(context, stored.moment)}`);
-          return readBackupItems(context, {
+        withBackup(backupAppOf(context), { ...options, argument, signal, copies: 2 }, (stored) => {
+          if (stored.moment) {
+            printNotice(context, `as of ${momentText(backupAppOf(context), stored.moment)}`);
+          }
+          return readBackupItems(backupAppOf(context), {
             stored,
             prefix: EMPTY,
             onVerified: ({ head }) =>

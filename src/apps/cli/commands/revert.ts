@@ -4,7 +4,7 @@ import { Option } from "@commander-js/extra-typings";
 import { limits, usageError } from "../../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { connectAndName } from "../connect/named_cluster.ts";
-import { checkReadable, checkWritable } from "../history/permission.ts";
+import { checkReadable, checkWritable, keepInScratch, planUndo } from "../../revert/mod.ts";
 import {
   backupOption,
   exactOption,
@@ -24,12 +24,12 @@ import {
   timeoutOption,
 } from "../io/options.ts";
 import { allKeysOption, checkPrefixReach, rawPrefixOption } from "../io/prefix_reach.ts";
-import { ageIdentityOption } from "../backup/age_keys.ts";
-import { clusterIdOption, withScratch } from "../backup/backup_place.ts";
+import { ageIdentityOption, clusterIdOption } from "../io/backup_options.ts";
+import { withScratch } from "../../backups/mod.ts";
 import { HeldRevert } from "../../../client/mod.ts";
-import { keepInScratch } from "../history/scratch_values.ts";
 import { revertFromBackup, revertFromHistory } from "../history/reverting.ts";
-import { planUndo } from "../history/undo_plan.ts";
+import { appOf } from "../io/messages.ts";
+import { backupAppOf } from "../connect/backup_app.ts";
 
 const EPILOGUE = `
 KEY stands for all keys that begin with it if it ends with a slash, or with --raw-prefix. You need
@@ -102,13 +102,13 @@ export function revertCommand(context: Context) {
       const { client, flags } = await connectAndName(context, options);
       const { job, backup, conflicts, leased, to, from, clusterId, ageIdentity } = options;
       const target = { ...selection, flags, leased };
-      const plan = await planUndo(context, client);
+      const plan = await planUndo(appOf(context), client);
       // The node checks the keys of a job one by one.
       if (job === undefined) {
         checkReadable(plan.permissions, selection);
-        checkWritable(context, plan.permissions, { selections: [selection], dryRun });
+        checkWritable(appOf(context), plan.permissions, { selections: [selection], dryRun });
       }
-      await withScratch(context, undefined, async (scratch) => {
+      await withScratch(backupAppOf(context), undefined, async (scratch) => {
         const held = new HeldRevert(keepInScratch(scratch, context.ports.hash));
         const how = {
           context,

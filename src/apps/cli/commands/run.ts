@@ -5,8 +5,8 @@ import { bytesEqual, usageError } from "../../../base/mod.ts";
 import { asFolder } from "../../../model/mod.ts";
 import { LastingConnection } from "../connect/lasting.ts";
 import type { Context } from "../context.ts";
-import { QuietExit } from "../error.ts";
-import { separatorOption } from "../formats/variable_name.ts";
+import { QuietExit } from "../../common/mod.ts";
+import { separatorOption } from "../../formats/mod.ts";
 import { parseKey, parsePrefix } from "../io/key_argument.ts";
 import {
   clientCommand,
@@ -19,13 +19,17 @@ import {
 } from "../io/options.ts";
 import { partialOption } from "../io/partial.ts";
 import { allKeysOption, checkPrefixGiven } from "../io/prefix_reach.ts";
-import { cannotRunError } from "../programs/cannot_run.ts";
-import { KeyEnvironment } from "../programs/key_environment.ts";
-import { readiness } from "../programs/readiness.ts";
-import { Registration } from "../programs/registration.ts";
-import { RestartGroup } from "../programs/restart_group.ts";
-import { restartAtOnce, RestartsInTurn } from "../programs/restarts.ts";
-import { Supervisor } from "../programs/supervisor.ts";
+import {
+  cannotRunError,
+  KeyEnvironment,
+  readiness,
+  Registration,
+  restartAtOnce,
+  RestartGroup,
+  RestartsInTurn,
+  Supervisor,
+} from "../../programs/mod.ts";
+import { programAppOf } from "../connect/program_app.ts";
 
 const TTL_SECONDS = 15;
 const GRACE_SECONDS = 10;
@@ -129,24 +133,24 @@ export function runCommand(context: Context) {
         throw cannotRunError(command, { isMissing: true, reason: "" });
       }
       const connection = await LastingConnection.open(context, { ...options, trustsValues: true });
-      const { client } = connection;
+      const [{ client }, app] = [connection, programAppOf(context, options)];
       const allow = options.allow.flatMap((names) => names.split(","));
       const [ttlMs, graceMs] = [options.ttl * 1000, options.grace * 1000];
       const group = folder
-        ? new RestartGroup(context, { client, prefixes, folder, ttlMs, registeredKey: own?.key })
+        ? new RestartGroup(app, { client, prefixes, folder, ttlMs, registeredKey: own?.key })
         : undefined;
       const isOwn = (key: Uint8Array) =>
         Boolean(own && bytesEqual(key, own.key) || group?.owns(key));
-      const environment = new KeyEnvironment(context, {
+      const environment = new KeyEnvironment(app, {
         ...options,
         client,
         prefixes,
         isOwn,
         allow,
       });
-      const registration = own && new Registration(context, { client, ...own, ttlMs });
-      const check = readiness(context, options);
-      const supervisor = new Supervisor(context, { ...options, command, registration, graceMs });
+      const registration = own && new Registration(app, { client, ...own, ttlMs });
+      const check = readiness(app, options);
+      const supervisor = new Supervisor(app, { ...options, command, registration, graceMs });
       const ending = await supervisor.run(async (signal) => {
         const first = await connection.whenAvailable(signal, async () => {
           const reading = await environment.read(signal);
@@ -156,8 +160,8 @@ export function runCommand(context: Context) {
           return reading;
         });
         const parts = { supervisor, environment, registration, check, first, signal };
-        if (group) return await new RestartsInTurn(context, { ...parts, group }).run();
-        if (restart) return await restartAtOnce(context, parts);
+        if (group) return await new RestartsInTurn(app, { ...parts, group }).run();
+        if (restart) return await restartAtOnce(app, parts);
         if (!registration) await connection.close();
         await supervisor.start(first.variables);
       });

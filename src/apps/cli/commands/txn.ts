@@ -5,9 +5,8 @@ import type { Transaction, TransactionResult } from "../../../client/mod.ts";
 import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { openInput } from "../io/input.ts";
-import { terminalSafeJson } from "../io/json_line.ts";
-import { readJsonValues } from "../formats/json_values.ts";
-import { readLines } from "../io/lines.ts";
+import { terminalSafeJson } from "../../common/mod.ts";
+import { readJsonValues, readLines } from "../../formats/mod.ts";
 import {
   clientCommand,
   clientWriteOptions,

@@ -6,7 +6,8 @@ import { CommandError, limits, NetworkError, Secret } from "../../../base/mod.ts
 import { type KevaClient, KevaError } from "../../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { LastingConnection } from "../connect/lasting.ts";
-import { runUntilSignal, untilAnyAborted } from "../io/interruption.ts";
+import { runUntilSignal } from "../io/interruption.ts";
+import { untilAnyAborted } from "../../common/mod.ts";
 import { clientCommand, timeoutOption, waitOption, wholeNumberParser } from "../io/options.ts";
 
 const MINUTES = limits.pageCodeMs / 60_000;

@@ -6,7 +6,7 @@ import type { ClusterStatus } from "../../../client/mod.ts";
 import { upgradeState, versionOf } from "../../../model/diagnosis/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
-import { terminalSafeJson } from "../io/json_line.ts";
+import { terminalSafeJson } from "../../common/mod.ts";
 import { printNotice } from "../io/messages.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 import { table } from "../io/table.ts";

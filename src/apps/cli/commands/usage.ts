@@ -5,7 +5,7 @@ import { type ClusterStatus, KevaError, type PoolStatus } from "../../../client/
 import { poolAmountText, poolUserText } from "../../../model/diagnosis/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
-import { terminalSafeJson } from "../io/json_line.ts";
+import { terminalSafeJson } from "../../common/mod.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 import { quotaTable } from "../io/quota_table.ts";
 import { table } from "../io/table.ts";

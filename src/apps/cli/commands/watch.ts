@@ -6,7 +6,7 @@ import type { WatchEvent } from "../../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { LastingConnection } from "../connect/lasting.ts";
 import { runUntilSignal } from "../io/interruption.ts";
-import { keyValueJsonLine } from "../io/json_line.ts";
+import { keyValueJsonLine } from "../../common/mod.ts";
 import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
 import {
   clientCommand,
@@ -16,8 +16,8 @@ import {
   waitOption,
 } from "../io/options.ts";
 import { noteIfPartial } from "../io/partial.ts";
-import { batchesOf } from "../programs/batches.ts";
-import { SIGKILL_GRACE_SECONDS, WatchProgramRunner } from "../programs/event_program.ts";
+import { batchesOf, SIGKILL_GRACE_SECONDS, WatchProgramRunner } from "../../programs/mod.ts";
+import { programAppOf } from "../connect/program_app.ts";
 
 const EPILOGUE = `
 Each line has the revision, the kind of change, the key and the value; a terminal gets only the
@@ -81,7 +81,8 @@ export function watchCommand(context: Context) {
       const command = commandIn(context, args);
       if (options.keepGoing && !command) throw usageError("--keep-going needs a command after --");
       if (options.batch && !command) throw usageError("--batch needs a command after --");
-      const program = command && new WatchProgramRunner(context, { ...options, command });
+      const program = command &&
+        new WatchProgramRunner(programAppOf(context, options), { ...options, command });
       const { initial = false, from, after } = options;
       const bytesMax = context.stdout.isTerminal ? undefined : Infinity;
       const write = options.json

@@ -1,11 +1,10 @@
 /** Looks up completions in the cluster and the user's files. It changes and prints nothing. */
 
-import { fromUtf8, limits, utf8 } from "../../../base/mod.ts";
+import { fromUtf8, limits, looksLikeQuotedKey, utf8 } from "../../../base/mod.ts";
 import type { KevaClient, ListEntry } from "../../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
 import { Profiles } from "../connect/profiles.ts";
-import { looksLikeQuotedKey } from "../io/key_argument.ts";
 import type { CompletionCandidate, CompletionContext } from "./cursor_context.ts";
 
 /** Characters that could control the terminal or hide text. Names with them are not offered. */

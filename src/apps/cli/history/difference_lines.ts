@@ -11,7 +11,7 @@ import { timeText } from "../../../model/mod.ts";
 import type { Difference, Version } from "../../../client/mod.ts";
 import { lineDiff } from "../../../model/diff/mod.ts";
 import { itemText } from "../io/item_text.ts";
-import { keyValueJsonLine } from "../io/json_line.ts";
+import { keyValueJsonLine } from "../../common/mod.ts";
 
 const KEPT: Readonly<Record<NonNullable<Difference["kept"]> | "changed", string>> = {
   lock: "it belongs to a lock or an election",

@@ -3,10 +3,10 @@
 import { CommandError, DiskError, shellPath } from "../../../base/mod.ts";
 import type { HeldRevert, KevaClient } from "../../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { formatItem } from "../formats/item_line.ts";
-import { openExportWriter } from "../formats/output.ts";
+import { formatItem, openExportWriter } from "../../formats/mod.ts";
 import { type ConnectionFlags, connectionWords } from "../io/connection_flags.ts";
-import type { UndoPlan } from "./undo_plan.ts";
+import type { UndoPlan } from "../../revert/mod.ts";
+import { appOf } from "../io/messages.ts";
 
 /** The cluster may be what has failed, and an interrupted command has only seconds. */
 const TIMEOUT_MS = 2_000;
@@ -31,7 +31,7 @@ export async function saveRest(
   const path = `${stateDirectory}/revert-${random.bytes(4).toHex()}.jsonl`;
   try {
     disk.makeDirectory(stateDirectory);
-    const output = openExportWriter(context, path);
+    const output = openExportWriter(appOf(context), path);
     let count = 0;
     for await (const item of held.unwrittenItems()) {
       // The format has no leases, and such an item must not become permanent.

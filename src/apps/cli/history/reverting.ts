@@ -12,12 +12,17 @@ import {
   type RevertOptions,
 } from "../../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { describeError } from "../error.ts";
+import { describeError, failIfPartial } from "../../common/mod.ts";
 import { ProgressCounter } from "../io/counter.ts";
 import { runInterruptibly } from "../io/interruption.ts";
-import { printNotice } from "../io/messages.ts";
-import { failIfPartial } from "../io/partial.ts";
-import { type BackupComparison, compareWithBackup } from "./backup_differences.ts";
+import { appOf, printNotice } from "../io/messages.ts";
+import {
+  type BackupComparison,
+  checkUndoFits,
+  compareWithBackup,
+  type UndoPlan,
+  undoScopeOf,
+} from "../../revert/mod.ts";
 import { mayLoseRevision, saveRest } from "./rest_file.ts";
 import { hasEnded, RevertPreview } from "./revert_preview.ts";
 import {
@@ -27,7 +32,7 @@ import {
   type Target,
   writesAt,
 } from "./undo_command.ts";
-import { checkUndoFits, type UndoPlan, undoScopeOf } from "./undo_plan.ts";
+import { backupAppOf } from "../connect/backup_app.ts";
 
 type Reverting = Pick<RevertOptions, "conflicts"> & {
   readonly context: Context;
@@ -106,7 +111,14 @@ export async function revertFromBackup(
   const { since, until, isPlace } = await runInterruptibly(
     context,
     "nothing was changed",
-    (signal) => compareWithBackup(context, client, { ...target, ...source, origin, signal, visit }),
+    (signal) =>
+      compareWithBackup(backupAppOf(context), client, {
+        ...target,
+        ...source,
+        origin,
+        signal,
+        visit,
+      }),
   );
   const span = { ...source, since: isPlace ? since : undefined, until, conflicts };
   const shown = { ...how, preview, span, revision: since };
@@ -183,7 +195,7 @@ function hasWork(shown: Shown): boolean {
   checkConflict(shown);
   preview.end();
   if (count > 0) {
-    checkUndoFits(context, plan, cost.historyBytes);
+    checkUndoFits(appOf(context), plan, cost.historyBytes);
     const what = span.until === undefined ? "this, and undo later changes too" : "exactly this";
     if (dryRun) context.stderr.write(`to do ${what}: ${revertCommandText(target, span)}\n`);
     return !dryRun;

@@ -4,10 +4,7 @@ import { Argument, Option } from "@commander-js/extra-typings";
 import { type KeyEncodingFlags, parsePrefix } from "../io/key_argument.ts";
 import { isFolder } from "../io/prefix_reach.ts";
 import { usageError } from "../../../base/mod.ts";
-
-export type Selection =
-  | { readonly key: Uint8Array; readonly prefix?: undefined }
-  | { readonly prefix: Uint8Array; readonly key?: undefined };
+import type { Selection } from "../../revert/mod.ts";
 
 export const SELECTION_HELP =
   "KEY stands for all keys that begin with it if it ends with a slash or is empty, or with --prefix.";

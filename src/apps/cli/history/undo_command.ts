@@ -2,12 +2,11 @@
 
 import { CommandError, printedKey, shellWord } from "../../../base/mod.ts";
 import type { RevertOptions } from "../../../client/mod.ts";
-import type { PlaceFlags } from "../backup/backup_place.ts";
+import type { PlaceFlags } from "../../backups/mod.ts";
 import type { Context } from "../context.ts";
 import { type ConnectionFlags, connectionWords } from "../io/connection_flags.ts";
 import { isFolder } from "../io/prefix_reach.ts";
-import type { Selection } from "./selection.ts";
-import type { UndoScope } from "./undo_plan.ts";
+import type { Selection, UndoScope } from "../../revert/mod.ts";
 
 export type Target = Selection & {
   /** The flags with which this run has reached the cluster. */

@@ -1,17 +1,17 @@
 /** Shows the progress of a long command in one line on standard error, if that is a terminal. */
 
 import type { Context } from "../context.ts";
+import { itemCountText, type Progress } from "../../common/mod.ts";
 
 const INTERVAL_MS = 100;
 const CLEAR_LINE = "\r\x1b[K";
 
-export class ProgressCounter {
+export class ProgressCounter implements Progress {
   items = 0;
   bytes = 0;
   /** The total number of items, if it is known. */
   itemsTotal: number | undefined;
-  /** How many files are done, if there are several. */
-  files: { readonly count: number; readonly total: number } | undefined;
+  files: Progress["files"];
   readonly #context: Context;
   readonly #verb: string;
   /** The total number of bytes, if it is known. */
@@ -40,7 +40,6 @@ export class ProgressCounter {
     this.addBytes(0);
   }
 
-  /** Counts bytes that belong to no item. */
   addBytes(bytes: number): void {
     this.bytes += bytes;
     const { stderr, ports: { clock } } = this.#context;
@@ -58,7 +57,6 @@ export class ProgressCounter {
     }
   }
 
-  /** Removes the line, so that other output can follow. */
   clear(): void {
     if (this.#shown) this.#context.stderr.write(CLEAR_LINE);
     this.#shown = false;
@@ -77,10 +75,6 @@ export class ProgressCounter {
     const percent = Math.floor(100 * Math.min(1, bytes / Math.max(1, this.#bytesTotal)));
     return `${count} of ${megabytes(this.#bytesTotal)} (${percent} %)`;
   }
-}
-
-export function itemCountText(items: number): string {
-  return items === 1 ? "1 item" : `${items} items`;
 }
 
 export function sizeText(bytes: number): string {

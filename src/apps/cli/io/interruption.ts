@@ -3,24 +3,11 @@
  * it waits for a pipe or a disk, and at once on the second signal.
  */
 
-import {
-  CommandError,
-  EXIT_FAILED,
-  type SignalName,
-  type Timer,
-  unlessAborted,
-} from "../../../base/mod.ts";
+import { CommandError, EXIT_FAILED, type Timer, unlessAborted } from "../../../base/mod.ts";
 import { KevaError } from "../../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { printNotice } from "./messages.ts";
-
-/** A failure after which the command could not remove all that it had written. */
-export class IncompleteCleanupError extends CommandError {
-  /** `left` says which files remain. `message` must include that text. */
-  constructor(message: string, readonly left: string) {
-    super(message);
-  }
-}
+import { IncompleteCleanupError, onSignals } from "../../common/mod.ts";
 
 /** The time to clean up after a signal: less than the 10 s after which Docker kills a container. */
 const TIMEOUT_MS = 8_000;
@@ -76,16 +63,6 @@ export async function* abortableChunks(
   }
 }
 
-/** Calls `run` for each of these signals until the returned function is called. */
-export function onSignals(
-  context: Context,
-  names: readonly SignalName[],
-  run: (name: SignalName) => void,
-): () => void {
-  const removers = names.map((name) => context.onSignal(name, () => run(name)));
-  return () => removers.forEach((remove) => remove());
-}
-
 /** Runs `work` until SIGINT or SIGTERM, which counts as a normal end. */
 export async function runUntilSignal(
   context: Context,
@@ -100,13 +77,4 @@ export async function runUntilSignal(
   } finally {
     stopListening();
   }
-}
-
-export function untilAnyAborted(...signals: AbortSignal[]): Promise<void> {
-  return new Promise((resolve) => {
-    for (const signal of signals) {
-      if (signal.aborted) resolve();
-      else signal.addEventListener("abort", () => resolve(), { once: true });
-    }
-  });
 }

@@ -35,12 +35,6 @@ export function parsePrefix(text: string, options: KeyEncodingFlags): Uint8Array
   return key;
 }
 
-/** Whether commands would take this text for the quoted form of another key, or refuse it. */
-export function looksLikeQuotedKey(text: string): boolean {
-  const quoted = parseQuotedKey(text);
-  return !quoted.ok || quoted.value !== null;
-}
-
 function keyBytes(text: string, options: KeyEncodingFlags): Uint8Array {
   try {
     if (options.keyBase64) return Uint8Array.fromBase64(text);

@@ -5,7 +5,7 @@ import type { EtcdItem } from "../../../../src/api/mod.ts";
 import { encodeImportAsBackup } from "../../../../src/storage/backup/mod.ts";
 import { type Connection, limits, NetworkError, ok, utf8 } from "../../../../src/base/mod.ts";
 import { run } from "../../../../src/apps/cli/mod.ts";
-import { EtcdReader, type EtcdReaderOptions } from "../../../../src/apps/cli/backup/etcd_data.ts";
+import { EtcdReader, type EtcdReaderOptions } from "../../../../src/apps/backups/etcd_data.ts";
 import { MemoryDisk } from "../../../../src/server/memory/mod.ts";
 import { nativeHash } from "../../../../src/server/platform/mod.ts";
 import { loadBackup } from "../../../support/load_backup.ts";

@@ -5,7 +5,7 @@ import { bytesEqual, utf8 } from "../../../../src/base/mod.ts";
 import { MemoryDisk } from "../../../../src/server/memory/mod.ts";
 import { nativeDisk, systemClock } from "../../../../src/server/platform/mod.ts";
 import { type Context, run } from "../../../../src/apps/cli/mod.ts";
-import { formatItem, parseItem } from "../../../../src/apps/cli/formats/item_line.ts";
+import { formatItem, parseItem } from "../../../../src/apps/formats/item_line.ts";
 import { fc } from "../../../support/property.ts";
 import { until } from "../../../support/wait.ts";
 import { keva, world } from "../fake_context.ts";

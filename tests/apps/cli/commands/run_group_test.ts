@@ -2,12 +2,13 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/mod.ts";
-import type { Reading } from "../../../../src/apps/cli/programs/key_environment.ts";
-import { type Change, RestartGroup } from "../../../../src/apps/cli/programs/restart_group.ts";
+import type { Reading } from "../../../../src/apps/programs/key_environment.ts";
+import { type Change, RestartGroup } from "../../../../src/apps/programs/restart_group.ts";
 import { diagnose } from "../../../../src/model/diagnosis/mod.ts";
 import { until } from "../../../support/wait.ts";
 import { world } from "../fake_context.ts";
 import { withCluster } from "../machines.ts";
+import { programAppOf } from "../../../../src/apps/cli/connect/program_app.ts";
 
 const { signal } = new AbortController();
 const GOOD = at(1, { X: "1", Y: "1" });
@@ -29,7 +30,10 @@ function test(
       const [{ context }, client] = [world(), cluster.node("n1").client()];
       const options = { client, folder: utf8("r/"), ttlMs: 60_000, registeredKey: undefined };
       await body((...prefixes) =>
-        new RestartGroup(context, { ...options, prefixes: prefixes.map((one) => utf8(one)) })
+        new RestartGroup(programAppOf(context, {}), {
+          ...options,
+          prefixes: prefixes.map((one) => utf8(one)),
+        })
       );
       assert.equal(await client.get("r/unproven"), null, "the last record takes its key along");
     }));
@@ -96,7 +100,10 @@ Deno.test("the doctor names a halted rollout, but none that is under way or over
     await Promise.all(Array.from({ length: 1_100 }, (_, at) => client.put(`a/${at}`, "")));
     await client.put("own/unproven", "a value of an application");
     const options = { client, folder: utf8("r/"), ttlMs: 60_000, registeredKey: undefined };
-    const group = new RestartGroup(world().context, { ...options, prefixes: [utf8("a/")] });
+    const group = new RestartGroup(programAppOf(world().context, {}), {
+      ...options,
+      prefixes: [utf8("a/")],
+    });
     const halted = async () =>
       diagnose(await client.status()).findings.filter(({ kind }) => kind === "haltedRollout")
         .map(({ severity, problem }) => `${severity}: ${problem}`).join();

@@ -2,14 +2,15 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/mod.ts";
-import { batchesOf } from "../../../../src/apps/cli/programs/batches.ts";
-import { KeyEnvironment } from "../../../../src/apps/cli/programs/key_environment.ts";
-import type { Variables } from "../../../../src/apps/cli/programs/key_variables.ts";
-import { restartAtOnce, RestartsInTurn } from "../../../../src/apps/cli/programs/restarts.ts";
-import type { Supervisor } from "../../../../src/apps/cli/programs/supervisor.ts";
+import { batchesOf } from "../../../../src/apps/programs/batches.ts";
+import { KeyEnvironment } from "../../../../src/apps/programs/key_environment.ts";
+import type { Variables } from "../../../../src/apps/programs/key_variables.ts";
+import { restartAtOnce, RestartsInTurn } from "../../../../src/apps/programs/restarts.ts";
+import type { Supervisor } from "../../../../src/apps/programs/supervisor.ts";
 import type { KevaClient, WatchEvent } from "../../../../src/client/mod.ts";
 import { VirtualClock } from "../../../support/virtual_clock.ts";
 import { world } from "../fake_context.ts";
+import { appOf } from "../../../../src/apps/cli/io/messages.ts";
 
 /** The value of the second start. `later` gives the stored value by the time since the stop. */
 async function restartedWith(later: (ms: number) => string): Promise<string | undefined> {
@@ -21,7 +22,7 @@ async function restartedWith(later: (ms: number) => string): Promise<string | un
     list: () => [{ key: utf8("a/A"), value: utf8(stored(clock.now())) }],
   } as unknown as KevaClient;
   const prefixes = [utf8("a/")];
-  const environment = new KeyEnvironment(context, {
+  const environment = new KeyEnvironment(appOf(context), {
     client,
     prefixes,
     allow: [],
@@ -36,7 +37,10 @@ async function restartedWith(later: (ms: number) => string): Promise<string | un
     stop: () => stored = later,
   } as unknown as Supervisor;
   await Promise.all([
-    assert.rejects(restartAtOnce(context, { supervisor, environment, first, signal }), /restarted/),
+    assert.rejects(
+      restartAtOnce(appOf(context), { supervisor, environment, first, signal }),
+      /restarted/,
+    ),
     clock.advance(5_000),
   ]);
   return starts[1]?.get("A");
@@ -92,7 +96,7 @@ Deno.test("during a halt, variables are read only after a batch has ended", asyn
     signal: ended.signal,
   };
   const running = new RestartsInTurn(
-    { ...given, ports: { ...given.ports, clock } },
+    { ...appOf(given), ports: { ...given.ports, clock } },
     parts as unknown as ConstructorParameters<typeof RestartsInTurn>[1],
   ).run();
   await clock.advance(10_000);
@@ -131,7 +135,7 @@ function fakeEnvironment(itemsAt: (revision: number) => Record<string, string>, 
   const options = { client, prefixes: [utf8("a/"), utf8("b/")], allow: [], isOwn: () => false };
   const context = { ...given, ports: { ...given.ports, clock } };
   const { signal } = new AbortController();
-  return { environment: new KeyEnvironment(context, options), state, clock, signal };
+  return { environment: new KeyEnvironment(appOf(context), options), state, clock, signal };
 }
 
 Deno.test("a turn that begins during a batch gets all of it", async () => {

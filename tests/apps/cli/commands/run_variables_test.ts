@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/mod.ts";
-import { keyVariables, type PrefixItems } from "../../../../src/apps/cli/programs/key_variables.ts";
+import { keyVariables, type PrefixItems } from "../../../../src/apps/programs/key_variables.ts";
 
 function under(prefix: string, values: Record<string, string | Uint8Array>): PrefixItems {
   const items = Object.entries(values).map(([name, value]) => ({

@@ -16,7 +16,7 @@ import {
   devNodes,
   markDevNodeRemoved,
 } from "../../connect/dev_config.ts";
-import { onSignals } from "../../io/interruption.ts";
+import { onSignals } from "../../../common/mod.ts";
 import { printNotice } from "../../io/messages.ts";
 import type { DevNodeLogs } from "./node_logs.ts";
 

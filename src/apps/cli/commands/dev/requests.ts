@@ -6,7 +6,7 @@
 import { CommandError, hex, sleep, type Timer } from "../../../../base/mod.ts";
 import { readTextFile, writeTextFile } from "../../../../server/host/mod.ts";
 import type { Context } from "../../context.ts";
-import { describeError } from "../../error.ts";
+import { describeError } from "../../../common/mod.ts";
 
 export type DevRequest =
   | { readonly kind: "add"; readonly isSpare: boolean }

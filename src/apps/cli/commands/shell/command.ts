@@ -5,7 +5,7 @@ import { CommandError, EXIT_USAGE, ok, type Result, usageError } from "../../../
 import { analyzeCursorPosition } from "../../completion/cursor_context.ts";
 import { FLAGS_VARIABLE, variableWithFlags } from "../../connect/inherited_flags.ts";
 import type { Context } from "../../context.ts";
-import { readLines } from "../../io/lines.ts";
+import { readLines } from "../../../formats/mod.ts";
 import { clientCommand } from "../../io/options.ts";
 import { ShellHistory } from "./history.ts";
 import { followMembers } from "./members.ts";

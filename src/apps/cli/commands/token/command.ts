@@ -25,7 +25,7 @@ import {
   loginInvitationText,
 } from "../../connect/login_invitation.ts";
 import { isLoopbackUrl, memberUrls } from "../../connect/profile_update.ts";
-import { terminalSafeJson } from "../../io/json_line.ts";
+import { terminalSafeJson } from "../../../common/mod.ts";
 import { printNotice, warn } from "../../io/messages.ts";
 import {
   clientCommand,

@@ -20,7 +20,7 @@ import {
 } from "../../../../client/mod.ts";
 import { connect } from "../../connect/connect.ts";
 import type { Context } from "../../context.ts";
-import { terminalSafeJson } from "../../io/json_line.ts";
+import { terminalSafeJson } from "../../../common/mod.ts";
 import { clientCommand, timeoutOption } from "../../io/options.ts";
 import { table } from "../../io/table.ts";
 import { withCompletionKind } from "../../io/value_kind.ts";

@@ -1,0 +1,253 @@
+/** Reads what the location of a backup knows about the time after it, for `revocations.ts`. */
+
+import {
+  type BackupStore,
+  type CheckedBackup,
+  type ClusterFiles,
+  type LaterOptions,
+  listClusters,
+  listFiles,
+  newestRecords,
+  parseBackupName,
+  pathInStore,
+  readBackup,
+  readBackupTrailer,
+  type RecordsAt,
+  RecordSet,
+  splitLocation,
+  unpackBackup,
+} from "../../storage/backup/mod.ts";
+import { bytesEqual, CommandError, hex, ignoreDiskError, ok, type Result } from "../../base/mod.ts";
+import { type BackupLocation, SETTINGS_FORMAT_LEVEL } from "../../model/mod.ts";
+import { directoryOf } from "../../server/host/mod.ts";
+import type { RecordSource } from "../../state/kv/mod.ts";
+import {
+  PREDECESSOR_CLUSTER_RECORD,
+  REVISIONS_SKIPPED,
+  storedRegistry,
+} from "../../consensus/members/mod.ts";
+import { AUTHORITY } from "../../api/service/mod.ts";
+import { restoresBefore } from "../../server/setup/mod.ts";
+import { keepRecipients, keepRevocations, type LaterState } from "./revocations.ts";
+import {
+  backupLocation,
+  type BackupReadOptions,
+  checkBackupFrom,
+  interruptBy,
+  withCounter,
+} from "./stored_backup.ts";
+import type { BackupApp } from "./backup_app.ts";
+
+type Content = Pick<CheckedBackup, "head" | "records">;
+
+export type KeptRevocations = {
+  /** The records of the restored moment, and those with which the new cluster begins. */
+  readonly before: RecordSet;
+  readonly after: RecordSet;
+  readonly notes: readonly string[];
+  /** The revision up to which all revocations are known. */
+  readonly revision: number;
+  /** The files of the clusters that were restored from this one. */
+  readonly successors: readonly ClusterFiles[];
+};
+
+type Request = BackupReadOptions & {
+  /** What is restored, if it has been read already. */
+  readonly content: Content | undefined;
+  /** Clusters that were restored more often than this are left out. */
+  readonly restoresMax: number;
+};
+
+type Neighbours = {
+  readonly store: BackupStore;
+  readonly clusters: readonly ClusterFiles[];
+  /** The files that look like backups, but have names that users have chosen. */
+  readonly unnamed: readonly string[];
+  /** The cluster of the restored backup, if a name tells it. */
+  readonly id: string | undefined;
+};
+
+const BACKUP_FILE = /\.snap(\.gz|\.age)*$/;
+
+/** Undefined if there are no other backups. Throws {@link CommandError} if they cannot be read. */
+export async function revocationsAfter(
+  app: BackupApp,
+  request: Request,
+): Promise<KeptRevocations | undefined> {
+  const places: Neighbours[] = [];
+  for (const location of locationsOf(app, request.argument)) {
+    const neighbours = await neighboursOf(app, request, location);
+    if (neighbours !== undefined) places.push(neighbours);
+  }
+  if (places.length === 0) return undefined;
+  const content = request.content ?? await checkBackupFrom(app, request);
+  const { gunzip, age } = app;
+  const unpacking = { gunzip, age, identities: request.identities ?? [] };
+  return await withCounter(app, request.signal, async ({ hash, pause }) => {
+    const unpack: Reading["unpack"] = (source) => unpackBackup(source, unpacking);
+    let own: RecordsAt = { records: new RecordSet(content.records), revision: revisionOf(content) };
+    const heirs: Successor[] = [];
+    for (const { store, clusters, unnamed, id } of places) {
+      const reading = { store, unpack, hash, pause };
+      const origin = originOf(content);
+      // Without an origin, only the name of a file tells whether it is of the same cluster.
+      const found = await clustersOfUnnamed(origin === undefined ? [] : unnamed, reading);
+      const files = [
+        ...clusters.filter((one) => (id ?? origin)?.startsWith(one.id)),
+        ...found.filter((one) => one.id === hex(content.head.cluster)),
+      ];
+      own = await ownNewest(own, { files, origin }, reading);
+      const all = { clusters: [...clusters, ...found], id, restoresMax: request.restoresMax };
+      heirs.push(...await successors(content, all, reading));
+    }
+    const states = [{ records: own.records, forkedAt: Infinity }, ...heirs];
+    const before = new RecordSet(content.records);
+    const restored = { records: new RecordSet(before), level: content.head.level, hash };
+    const notes = states.flatMap((later) => {
+      if (restored.level >= SETTINGS_FORMAT_LEVEL) keepRecipients(restored.records, later);
+      return keepRevocations(restored, later);
+    });
+    return {
+      before,
+      after: restored.records,
+      notes,
+      revision: own.revision,
+      successors: heirs.map(({ files }) => files),
+    };
+  });
+}
+
+async function neighboursOf(
+  app: BackupApp,
+  { config, signal, moment }: Request,
+  location: BackupLocation,
+): Promise<Neighbours | undefined> {
+  const { place, name } = moment ? { place: location, name: "" } : splitLocation(location);
+  const id = moment?.clusterId ?? parseBackupName(name.replace(/\.gz\b/, ""))?.id;
+  const store = await app.openStore(place, config);
+  interruptBy(signal, store);
+  const names = await listFiles(store);
+  // A file with a name of its own may be all that its user is allowed to see.
+  if (!names.ok && id === undefined) return undefined;
+  const others = known(names).filter((one) => one !== name && BACKUP_FILE.test(one));
+  if (others.length === 0 && id === undefined) return undefined;
+  const unnamed = others.filter((one) => parseBackupName(one) === null);
+  return { store, clusters: known(await listClusters(store)), unnamed, id };
+}
+
+/** The later backups may be beside a link, or beside its target if that is in another directory. */
+function locationsOf({ ports: { disk } }: BackupApp, argument: string): BackupLocation[] {
+  if (argument === "-") return [];
+  const given = backupLocation(argument);
+  if (given.kind !== "path") return [given];
+  const resolve = (path: string) => ignoreDiskError(() => disk.resolve?.(path));
+  const target = resolve(given.path);
+  const isElsewhere = target?.kind === "file" &&
+    directoryOf(target.path) !== resolve(directoryOf(given.path))?.path;
+  return isElsewhere ? [given, { ...given, path: target.path }] : [given];
+}
+
+type Successor = LaterState & { readonly files: ClusterFiles };
+type Reading = Pick<LaterOptions, "store" | "unpack" | "hash" | "pause">;
+
+/** Groups files with names of their own by the cluster id in their heads. */
+async function clustersOfUnnamed(
+  files: readonly string[],
+  { store, unpack, hash }: Reading,
+): Promise<ClusterFiles[]> {
+  const all: ClusterFiles["full"][number][] = [];
+  for (const file of files) {
+    const end = await readBackupTrailer(store.read(file), hash);
+    if (!end.ok || end.value.mayBePipe) continue;
+    const source = unpack({ path: pathInStore(store, file), chunks: store.read(file) });
+    const read = await readBackup(source, ({ head }) => Promise.resolve(ok(head)), hash);
+    // Any other unreadable file may be a later backup of this cluster, so it stops the restore.
+    if (!read.ok && read.error.isDamaged) continue;
+    const { cluster, ref } = known(read);
+    const revision = ref.position.index;
+    all.push({ file, cluster: file, id: hex(cluster), revision, atMs: 0, hasChecksum: false });
+  }
+  all.sort((a, b) => a.revision - b.revision);
+  return Array.from(
+    Map.groupBy(all, ({ id }) => id),
+    ([id, full]) => ({ cluster: full.at(-1)?.file ?? "", id, full, changes: [] }),
+  );
+}
+
+async function ownNewest(
+  start: RecordsAt,
+  { files, origin }: {
+    readonly files: readonly ClusterFiles[];
+    readonly origin: string | undefined;
+  },
+  reading: Reading,
+): Promise<RecordsAt> {
+  const newest = await newestRecords(start, {
+    ...reading,
+    full: files.flatMap(({ full }) => full).sort((a, b) => a.revision - b.revision),
+    changes: files.flatMap(({ changes }) => changes),
+    isWanted: (backup) => origin === undefined || originOf(backup) === origin,
+  });
+  return known(newest) ?? start;
+}
+
+/** The newest states of the clusters that were restored from this one, oldest first. */
+async function successors(
+  content: Content,
+  { clusters, id, restoresMax }: Pick<Neighbours, "clusters" | "id"> & Pick<Request, "restoresMax">,
+  reading: Reading,
+): Promise<Successor[]> {
+  const restoresOf = ({ full }: ClusterFiles) => restoresBefore(full[0]?.revision ?? 0);
+  const candidates = clusters.filter((one) =>
+    restoresOf(one) > restoresBefore(revisionOf(content)) && restoresOf(one) <= restoresMax
+  ).sort((a, b) => restoresOf(a) - restoresOf(b));
+  const states: Successor[] = [];
+  for (const files of candidates) {
+    const isWanted = ({ records }: Content) => descendsFrom(records, content);
+    // A stranger has no wanted backup, and reading all of its files would take long.
+    const full = files.full.slice(-2);
+    const read = await newestRecords(undefined, { ...reading, ...files, full, isWanted });
+    const isNamesake = clusters.some((own) => own.id === id && own.cluster === files.cluster);
+    // Strangers that share the location have keys of their own.
+    const newest = !read.ok && read.error.isOtherKey && !isNamesake ? undefined : known(read);
+    if (newest === undefined) continue;
+    // A restored cluster writes its first records right after it has skipped the revisions.
+    const first = newest.records.all.map(({ revision }) => revision)
+      .filter((revision) => restoresBefore(revision) === restoresOf(files))
+      .reduce((lowest, revision) => Math.min(lowest, revision), Infinity);
+    states.push({ files, records: newest.records, forkedAt: first - REVISIONS_SKIPPED });
+  }
+  return states;
+}
+
+/** Tokens and the CA are random, so only clusters of one descent have the same. */
+function descendsFrom(records: RecordSource, ancestor: Content): boolean {
+  const inherited = [
+    ...ancestor.records.records("token"),
+    ancestor.records.record("setting", AUTHORITY.name) ?? [],
+  ].flat();
+  const predecessor = PREDECESSOR_CLUSTER_RECORD.get(records);
+  return (predecessor !== undefined && predecessor.origin === originOf(ancestor)) ||
+    inherited.some(({ kind, name, body }) => {
+      const same = records.record(kind, name);
+      return same !== undefined && bytesEqual(same.body, body);
+    });
+}
+
+function originOf({ head, records }: Content): string | undefined {
+  return storedRegistry(records, hex(head.cluster))?.origin;
+}
+
+function revisionOf({ head }: Content): number {
+  return head.ref.position.index;
+}
+
+function known<T>(result: Result<T, string | { readonly reason: string }>): T {
+  if (result.ok) return result.value;
+  const { error } = result;
+  throw new CommandError(
+    `the later backups tell what must stay revoked, but ${
+      typeof error === "string" ? error : error.reason
+    }\nto restore tokens and rules as they were, give --revive-revoked`,
+  );
+}

@@ -1,0 +1,12 @@
+/**
+ * What the command line and the libraries beside it share.
+ *
+ * Duty: the interface between them, errors, signals and lines of JSON.
+ * Invariants: it is small, because every command loads it.
+ */
+
+export { type App, itemCountText, type Progress } from "./app.ts";
+export { describeError, printableLines, QuietExit } from "./error.ts";
+export { keyValueJsonLine, terminalSafeJson } from "./json_line.ts";
+export { allKeysText, failIfPartial, failUnlessAccepted, forbidden } from "./partial.ts";
+export { IncompleteCleanupError, onSignals, untilAnyAborted } from "./signals.ts";

@@ -1,0 +1,36 @@
+/** The files of `docker run --env-file`, in which all that follows the equals sign is the value. */
+
+import { utf8 } from "../../base/mod.ts";
+import {
+  cannotExport,
+  type Entry,
+  type LoseInLine,
+  TEXT_TYPE,
+  type WriteOptions,
+} from "./entry.ts";
+import { HAS_ZERO, variablesOf } from "./env.ts";
+import { FormatError } from "./tree.ts";
+
+/** Throws {@link FormatError}. */
+export function readDocker(text: string, lose: LoseInLine): Entry[] {
+  const entries = new Map<string, Entry>();
+  for (const [at, content] of text.split("\n").entries()) {
+    if (/^\s*(#|$)/.test(content)) continue;
+    const [, name, value = ""] = /^\s*([\w.-]+)=([^]*)/.exec(content) ?? [];
+    if (name === undefined) {
+      throw new FormatError(at + 1, "it is not NAME=VALUE; correct it, or put # before it");
+    }
+    if (value.includes("\0")) lose(at + 1, `${name} ${HAS_ZERO}`);
+    entries.set(name, { name, value: utf8(value), contentType: TEXT_TYPE, line: at + 1 });
+  }
+  return [...entries.values()];
+}
+
+export function writeDocker(entries: readonly Entry[], options: WriteOptions): string {
+  return variablesOf(entries, options).map(({ key, name, text }) => {
+    if (/[\r\n]/.test(text)) {
+      throw cannotExport(key, "Docker's format has no values of several lines");
+    }
+    return `${name}=${text}\n`;
+  }).join("");
+}

@@ -1,0 +1,58 @@
+/** Finds stored keys that could not be exported, or passed to a program, beside an import's new keys. */
+
+import { printedKey } from "../../base/mod.ts";
+import { jsonOfStored } from "../../model/mod.ts";
+import { type KevaClient, KevaError } from "../../client/mod.ts";
+import type { Difference } from "./import_changes.ts";
+import { variableName } from "./variable_name.ts";
+
+/** A prefix with more keys is not the configuration of one program, and its rest is not searched. */
+const KEYS_MAX = 10_000;
+
+/** One sentence for each stored key that cannot be nested with a new one, or gives the same variable. */
+export async function clashesOf(
+  client: KevaClient,
+  { changes, unchanged }: Difference,
+  prefix: Uint8Array,
+): Promise<string[]> {
+  const nameOf = (key: Uint8Array) => new TextDecoder().decode(key.subarray(prefix.length));
+  const added = changes.flatMap(({ item, exists }) => item && !exists ? item : []);
+  if (added.length === 0) return [];
+  const folders = new Map(
+    added.flatMap(({ key }) => foldersOf(nameOf(key)).map((one) => [one, key])),
+  );
+  const values = new Map(
+    added.filter((item) => jsonOfStored(item) !== "{}").map(({ key }) => [nameOf(key), key]),
+  );
+  const variables = new Map(added.map(({ key }) => [variableName(nameOf(key)), key]));
+  const inSource = new Set([...changes, ...unchanged].map(({ key }) => nameOf(key)));
+  const stored = await Array.fromAsync(client.list({ prefix, limit: KEYS_MAX })).catch((error) => {
+    if (error instanceof KevaError && error.status === 403) return [];
+    throw error;
+  });
+  const clashes: string[] = [];
+  const add = (key: Uint8Array, other: Uint8Array, what: string) =>
+    clashes.push(
+      `${printedKey(key)} and the new ${
+        printedKey(other)
+      } ${what}; delete the former, as --prune does`,
+    );
+  for (const { key } of stored.filter(({ key }) => !inSource.has(nameOf(key)))) {
+    const same = variables.get(variableName(nameOf(key)));
+    // Names with other signs, such as texts to translate, are not meant as variables.
+    if (same && [key, same].every((one) => /^[\w./-]+$/.test(nameOf(one)))) {
+      add(key, same, "become one variable, which keva run refuses");
+    }
+    const inner = folders.get(nameOf(key));
+    const other = inner ?? foldersOf(nameOf(key)).map((one) => values.get(one)).find(Boolean);
+    // The value {} becomes the folder of later keys.
+    const item = inner && await client.get(key);
+    if (other === undefined || (item && jsonOfStored(item) === "{}")) continue;
+    add(key, other, "cannot be nested in exports and live objects");
+  }
+  return clashes;
+}
+
+export function foldersOf(name: string): string[] {
+  return [...name.matchAll(/\//g)].map(({ index }) => name.slice(0, index));
+}

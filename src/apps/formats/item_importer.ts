@@ -1,0 +1,128 @@
+/** Stores a stream of items, several at a time. */
+
+import { bytesText, CommandError, limits } from "../../base/mod.ts";
+import { KevaError } from "../../client/mod.ts";
+import { describeError, itemCountText, type Progress } from "../common/mod.ts";
+import type { ImportItemParser } from "./foreign_items.ts";
+import type { ExportedItem } from "./item_line.ts";
+import type { JsonValueWithLineNumber } from "./json_values.ts";
+
+/** An item with its position in the file: `place` for messages, `number` for ordering. */
+type Placed = { readonly item: ExportedItem; readonly place: string; readonly number: number };
+
+type ImporterOptions = {
+  /** Stores an item. `place` is its position in the file. */
+  readonly put: (item: ExportedItem, place: string) => unknown;
+  readonly counter: Progress;
+  readonly parallel: number;
+  /** `put` only collects the items. */
+  readonly dryRun?: true | undefined;
+  readonly reader: ImportItemParser;
+};
+
+export class ItemImporter {
+  /** The number of items that were left out, because their lease has ended. */
+  leaseEnded = 0;
+  /** The number of writes that returned an error, but may have taken effect. */
+  doubtful = 0;
+  readonly #options: ImporterOptions;
+  readonly #writes = new Set<Promise<void>>();
+  /** The pending write of each key, so that items with the same key are stored in file order. */
+  readonly #keys = new Map<string, Promise<void>>();
+  #started = 0;
+  #failure: { readonly number: number; readonly message: string } | null = null;
+
+  constructor(options: ImporterOptions) {
+    this.#options = options;
+  }
+
+  /** Whether the input had an item. */
+  get hasBegun(): boolean {
+    return this.#started > 0;
+  }
+
+  /** After `signal`, it starts no write, and throws when the running ones have ended. */
+  async run(values: AsyncIterable<JsonValueWithLineNumber>, signal: AbortSignal): Promise<void> {
+    try {
+      for await (const { line, value } of values) {
+        const items = this.#options.reader.read(value);
+        if (!items.ok) this.#failed(this.#started, `line ${line}: ${items.error}`);
+        else await this.#startAll(line, items.value, signal);
+        if (this.#options.dryRun && this.#options.counter.bytes > limits.configurationBytesMax) {
+          throw new CommandError(
+            `--dry-run takes at most ${bytesText(limits.configurationBytesMax)}`,
+          );
+        }
+        if (this.#failure !== null) break;
+      }
+    } catch (error) {
+      if (!(error instanceof CommandError)) throw error;
+      this.#failed(this.#started, error.message);
+    } finally {
+      await Promise.all(this.#writes);
+      this.#options.counter.clear();
+    }
+    if (this.#failure !== null) throw this.#explained(this.#failure.message);
+  }
+
+  async #startAll(
+    line: number,
+    items: readonly ExportedItem[],
+    signal: AbortSignal,
+  ): Promise<void> {
+    for (const [at, item] of items.entries()) {
+      signal.throwIfAborted();
+      const place = items.length === 1 ? `line ${line}` : `line ${line}, item ${at + 1}`;
+      await this.#start({ item, place, number: this.#started++ });
+      if (this.#failure !== null) return;
+    }
+  }
+
+  /** Starts to store an item. Resolves when another write may start. */
+  async #start(placed: Placed): Promise<void> {
+    const key = placed.item.key.toBase64();
+    await this.#keys.get(key);
+    const writing: Promise<void> = this.#store(placed).finally(() => {
+      this.#writes.delete(writing);
+      if (this.#keys.get(key) === writing) this.#keys.delete(key);
+    });
+    this.#writes.add(writing);
+    this.#keys.set(key, writing);
+    if (this.#writes.size < this.#options.parallel) return;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    for (const write of this.#writes) void write.then(resolve);
+    await promise;
+  }
+
+  async #store({ item, place, number }: Placed): Promise<void> {
+    try {
+      await this.#options.put(item, place);
+      this.#options.counter.add();
+    } catch (error) {
+      if (!(error instanceof KevaError)) throw error;
+      if (error.code === "leaseMissing") return void this.leaseEnded++;
+      if (error.effect === "unknown") this.doubtful++;
+      this.#failed(number, `${place}: ${describeError(error, false).text}`);
+    }
+  }
+
+  /** Keeps the failure that comes first in the file. */
+  #failed(number: number, message: string): void {
+    if (this.#failure === null || number < this.#failure.number) {
+      this.#failure = { number, message };
+    }
+  }
+
+  #explained(message: string): CommandError {
+    const { items } = this.#options.counter;
+    const stored = `${message}\nstored ${itemCountText(items)}`;
+    const again = "run it again, which stores these items again";
+    if (this.doubtful > 0) {
+      return new CommandError(`${stored}, and maybe ${this.doubtful} more; ${again}`);
+    }
+    if (items === 0 || this.#options.dryRun) {
+      return new CommandError(`${message}\nnothing was stored`);
+    }
+    return new CommandError(`${stored} before that; correct the error and ${again}`);
+  }
+}

@@ -1,0 +1,177 @@
+/** Turns keys into the environment variables of a program. */
+
+import {
+  bytesText,
+  CommandError,
+  fromUtf8,
+  listText,
+  printableText,
+  printedKey,
+  utf8,
+} from "../../base/mod.ts";
+import { dotnetId, dotnetVariables, variableName, variableValue } from "../formats/mod.ts";
+
+/**
+ * Variables with which whoever may write keys could run code on this machine, or redirect the
+ * program's traffic. A star stands for any text. Letter case is ignored, as some programs do.
+ */
+const UNSAFE_NAMES = [
+  // The loader and the C library
+  "PATH LD_* DYLD_* GCONV_PATH GLIBC_TUNABLES LOCPATH NLSPATH MALLOC_* HOSTALIASES RES_OPTIONS",
+  // Where programs look for their configuration and their helpers
+  "HOME XDG_* TMPDIR SHELL EDITOR VISUAL *PAGER BROWSER LESSOPEN LESSCLOSE *_ASKPASS KUBECONFIG",
+  // Shells
+  "IFS CDPATH PS4 PROMPT_COMMAND SHELLOPTS BASHOPTS BASH_* ZDOTDIR FPATH MAKEFLAGS MAKEFILES TAR_OPTIONS",
+  // Runtimes
+  "NODE_OPTIONS NODE_PATH NODE_EXTRA_CA_CERTS NODE_TLS_* NPM_CONFIG_* YARN_* DENO_* BUN_*",
+  "PYTHONPATH PYTHONHOME PYTHONSTARTUP PYTHONINSPECT PYTHONWARNINGS PYTHONBREAKPOINT PIP_*",
+  "PYTHONUSERBASE PYTHONPLATLIBDIR PYTHONPYCACHEPREFIX GUNICORN_CMD_ARGS",
+  "PERL5* PERLLIB RUBYOPT RUBYLIB GEM_HOME GEM_PATH BUNDLE_GEMFILE PHPRC PHP_INI_* LUA_*",
+  "*JAVA_OPTIONS JAVA_TOOL_OPTIONS JAVA_OPTS JAVA_HOME CLASSPATH ERL_* ELIXIR_* GOFLAGS GODEBUG",
+  "DOTNET_STARTUP_HOOKS DOTNET_ROOT DOTNET_ADDITIONAL_DEPS CORECLR_* COR_*",
+  "GIT_SSH* GIT_CONFIG* GIT_EXEC_PATH GIT_EXTERNAL_DIFF GIT_EDITOR GIT_PROXY_COMMAND GIT_SSL_*",
+  // Proxies and trust
+  "HTTP_PROXY HTTPS_PROXY ALL_PROXY NO_PROXY SSL_CERT_FILE SSL_CERT_DIR SSLKEYLOGFILE *_CA_BUNDLE",
+  "OPENSSL_* KEVA_* _KEVA_*",
+];
+const UNSAFE = new RegExp(
+  `^(${UNSAFE_NAMES.join(" ").replaceAll("*", ".*").replaceAll(" ", "|")})$`,
+  "i",
+);
+
+/** Linux starts no program with a longer variable, or with much more than this in all. */
+const VARIABLE_BYTES_MAX = 128 * 1024 - 2;
+const ENVIRONMENT_BYTES_MAX = 1024 * 1024;
+/** Each variable also takes a pointer, an equals sign and a zero byte. */
+const OVERHEAD_BYTES = 10;
+
+const NAMES_SHOWN_MAX = 5;
+
+export type Variables = ReadonlyMap<string, string>;
+
+export type PrefixItems = {
+  readonly prefix: Uint8Array;
+  readonly items: readonly Item[];
+};
+
+type Item = {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  readonly contentType?: string;
+  readonly revision?: number;
+};
+
+type Candidate = Pick<Item, "value"> & {
+  readonly name: string;
+  /** What messages call it: its key, and its name if the key gives several variables. */
+  readonly label: string;
+};
+
+export type VariableOptions = {
+  /** The unsafe variables that keys may set. */
+  readonly allow: readonly string[];
+  readonly uppercase?: boolean | undefined;
+  readonly separator?: string | undefined;
+  readonly dotnet?: boolean | undefined;
+};
+
+/** Later prefixes override earlier ones. Throws {@link CommandError} if any setting would be lost. */
+export function keyVariables(
+  prefixes: readonly PrefixItems[],
+  options: VariableOptions,
+): Variables {
+  const idOf = (name: string) => options.dotnet ? dotnetId(name) : name;
+  let chosen: (Candidate & { readonly setting: string })[] = [];
+  for (const { prefix, items } of prefixes) {
+    const settingOf = ({ key }: Item) => idOf(spelling(key, prefix));
+    const own = items.flatMap((item) =>
+      candidatesOf(item, prefix, options).map((one) => ({ ...one, setting: settingOf(item) }))
+    );
+    const ids = new Set(own.map(({ name }) => idOf(name)));
+    // A list replaces that of an earlier prefix as a whole, even if it is shorter.
+    const settings = new Set(options.dotnet ? items.map(settingOf) : []);
+    chosen = chosen.filter(({ name, setting }) =>
+      name === "" || !(ids.has(idOf(name)) || settings.has(setting))
+    ).concat(own);
+  }
+  const faults = faultsOf(chosen, { allow: options.allow, idOf });
+  if (faults.length > 0) {
+    throw new CommandError(`not all keys can become variables: ${faults.join("; ")}`);
+  }
+  const bytes = chosen.reduce((sum, one) => sum + bytesOf(one) + OVERHEAD_BYTES, 0);
+  if (bytes > ENVIRONMENT_BYTES_MAX) {
+    const most = bytesText(ENVIRONMENT_BYTES_MAX);
+    throw new CommandError(`the variables would take more than ${most}; name a longer prefix`);
+  }
+  return new Map(chosen.map((one) => [one.name, textOf(one) as string]));
+}
+
+/** One phrase for each reason, with all keys that it concerns, so that one attempt shows them all. */
+function faultsOf(
+  all: readonly Candidate[],
+  { allow, idOf }: Pick<VariableOptions, "allow"> & { idOf: (name: string) => string },
+): string[] {
+  const named = all.filter(({ name }) => name !== "");
+  const unsafe = named.filter(({ name }) => UNSAFE.test(name) && !allow.includes(name));
+  const toAllow = [...new Set(unsafe.map(({ name }) => name))].join();
+  const clashes = [...Map.groupBy(named, ({ name }) => idOf(name)).values()]
+    .filter((group) => group.length > 1);
+  const orMove = "or move out of the prefix";
+  const reasons: (readonly [readonly Candidate[], string])[] = [
+    [unsafe, `can change what the program runs or trusts (add --allow ${toAllow}, ${orMove})`],
+    [
+      named.filter((one) => textOf(one) === undefined),
+      `would not be text (store as UTF-8 without zero bytes, ${orMove})`,
+    ],
+    [
+      named.filter((one) => bytesOf(one) > VARIABLE_BYTES_MAX),
+      `would exceed the 128 KiB of a variable (shorten, ${orMove})`,
+    ],
+    [all.filter(({ name }) => name === ""), `would have no name (rename, ${orMove})`],
+    ...clashes.map((group) =>
+      [group, `would share the name ${group[0]?.name} (keep one)`] as const
+    ),
+  ];
+  return reasons.filter(([keys]) => keys.length > 0)
+    .map(([keys, reason]) => `${listText(keys.map(({ label }) => label))} ${reason}`);
+}
+
+function textOf({ value }: Candidate): string | undefined {
+  const text = fromUtf8(value);
+  return text.ok && !text.value.includes("\0") ? text.value : undefined;
+}
+
+function bytesOf({ name, value }: Candidate): number {
+  return utf8(name).length + value.length;
+}
+
+function spelling(key: Uint8Array, prefix: Uint8Array): string {
+  return new TextDecoder().decode(key.subarray(prefix.length));
+}
+
+function candidatesOf(
+  { key, value, contentType = "" }: Item,
+  prefix: Uint8Array,
+  { uppercase, separator, dotnet }: VariableOptions,
+): Candidate[] {
+  const spelled = spelling(key, prefix);
+  const variables = dotnet
+    ? dotnetVariables({ name: spelled, value, contentType })
+    : [{ name: variableName(spelled, separator), value: variableValue({ value, contentType }) }];
+  return variables.map(({ name: given, value }) => {
+    const name = uppercase ? given.toUpperCase() : given;
+    const part = variables.length > 1 ? `${printableText(name)} of ` : "";
+    return { value, name, label: part + printedKey(key) };
+  });
+}
+
+export function changedNames(before: Variables, after: Variables): string[] {
+  return [...new Set([...after.keys(), ...before.keys()])]
+    .filter((name) => before.get(name) !== after.get(name));
+}
+
+/** Messages show only names, because values may be secret. */
+export function namesText(names: readonly string[]): string {
+  const more = names.length - NAMES_SHOWN_MAX;
+  return listText(more > 0 ? [...names.slice(0, NAMES_SHOWN_MAX), `${more} more`] : names);
+}
