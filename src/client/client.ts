@@ -1,21 +1,11 @@
-/** `KevaClient`: each operation of a cluster as a method. */
+/** `KevaClient`, with the methods for data: keys, watches, leases and locks. */
 
 import { utf8 } from "../base/mod.ts";
 import { isJsonType, typedJson } from "../model/mod.ts";
-import { BackgroundChecks } from "./transport/background_checks.ts";
-import { openBackup } from "./requests/backup.ts";
 import { warnOnConsole } from "./callbacks.ts";
-import { ClearTextRule } from "./transport/clear_text.ts";
-import { type CredentialFiles, credentialsInFiles } from "./transport/credential_files.ts";
-import {
-  type Credentials,
-  type CredentialSource,
-  CredentialStore,
-} from "./transport/credentials.ts";
+import type { Credentials } from "./transport/credentials.ts";
 import { pause } from "./deadline.ts";
-import { TokenReplacement } from "./transport/token_replacement.ts";
-import { requestDrain } from "./requests/drain.ts";
-import { parseEndpoint, urlOf } from "./transport/endpoint.ts";
+import { urlOf } from "./transport/endpoint.ts";
 import { invalidArgument, KevaError } from "./error.ts";
 import { json } from "./transport/json_answer.ts";
 import { diff, history } from "./requests/history.ts";
@@ -31,33 +21,20 @@ import {
 } from "./encoding/key_target.ts";
 import { list, type ListPageFetcher, queryParametersForRead, revisionAt } from "./requests/list.ts";
 import { acquireLock, holder, watchHolder } from "./helpers/lock.ts";
-import { EndpointSelector } from "./transport/node_order.ts";
 import { Period } from "./helpers/period.ts";
 import { revert } from "./helpers/revert.ts";
-import { awaitRemoval } from "./requests/removal.ts";
 import {
   type Answer,
   AsOfRevisionHeader,
   type Fetch,
   type Request,
-  Transport,
 } from "./transport/transport.ts";
 import type {
-  AccessChangeOptions,
-  AuthorityView,
-  BackupOptions,
-  BackupStream,
   Bytes,
   CallOptions,
-  CertificateList,
-  ClusterStatus,
   DeleteAnswer,
   Difference,
   DiffOptions,
-  DrainAnswer,
-  EndpointList,
-  FinishedUpgrade,
-  FinishRotationOptions,
   FolderListOptions,
   GetOptions,
   GrantOptions,
@@ -66,16 +43,11 @@ import type {
   HistoryRoom,
   Holder,
   InterruptionOptions,
-  Invitation,
-  InviteOptions,
-  IssuedCertificate,
-  IssueOptions,
   Item,
   JsonItem,
   KeepOptions,
   KeptLease,
   KeySelection,
-  KeysView,
   Lease,
   LeaseOptions,
   LeaseView,
@@ -86,47 +58,29 @@ import type {
   LiveOptions,
   Lock,
   LockOptions,
-  Login,
-  MemberList,
-  MemberUpdate,
   Moment,
-  NewToken,
   OnceResult,
-  OpenInvitation,
-  OwnPermissions,
   PastChange,
-  PolicyChange,
-  PolicyQuestion,
-  PolicyVerdict,
-  PolicyView,
-  PrefixQuotaView,
   PutAnswer,
   PutOptions,
   ReadyOptions,
   RegisterOptions,
   Registration,
-  Removal,
   RevertAnswer,
   RevertOptions,
   RevisionOptions,
-  Revocation,
-  Rotation,
   Schema,
-  TokenChange,
-  TokenOptions,
-  TokenView,
   Transaction,
   TransactionAnswer,
   TransactionOptions,
   UntypedReaders,
   UpdateOptions,
-  UserInvitation,
   WatchEvent,
   WatchOptions,
   WriteOptions,
 } from "./types.ts";
 import { parseTransactionAnswer, transactionToJson, TXN_ROUTE } from "./requests/txn.ts";
-import { watch, watchMembers } from "./requests/watch.ts";
+import { watch } from "./requests/watch.ts";
 import { checkFunction, checkPrefixGiven, encodedName, withKeys, withPrefix } from "./arguments.ts";
 import * as known from "./options.ts";
 import { checked, undefinedOption } from "./options.ts";
@@ -144,103 +98,44 @@ import {
 } from "./encoding/values.ts";
 import { runLocked } from "./helpers/with_lock.ts";
 import { randomKey } from "./transport/idempotency_key.ts";
+import { Administration } from "./administration.ts";
+import { Caller, type KevaClientOptions } from "./caller.ts";
 
-export type { Fetch };
+export type { Fetch, KevaClientOptions };
 
-export type KevaClientOptions = CredentialFiles & {
-  /** `host:port` of one or more nodes, with their `user_port`. For TLS, `https://host:port`. */
-  readonly endpoints: readonly string[];
-  /** The timeout of calls that do not set one. Default: 5 seconds. */
-  readonly timeoutMs?: number;
-  /** The client's token, as printed by `keva token create`. */
-  readonly token?: string;
-  /**
-   * Sends the requests, for example with other trusted certificate authorities or with a client
-   * certificate. Default: the runtime's `fetch`.
-   */
-  readonly fetch?: Fetch;
-  /**
-   * Gives credentials that change and are not in files. It is called up to once a second, and after
-   * a node has refused them. If it throws, the last ones stay in use. Several functions may each give
-   * a part.
-   */
-  readonly credentials?: CredentialSource | readonly CredentialSource[];
-  /** Called if credentials stay unreadable for two seconds. Default: `console.warn`. */
-  readonly onCredentialsError?: (error: Error) => unknown;
-  /** Called once for a new token that is invalid, or lacks a permission of its predecessor. */
-  readonly onNarrowerToken?: () => void;
-  /**
-   * Whether to find and follow the other members. If false, the client uses only `endpoints`,
-   * beginning with the one that answered last. Default: true.
-   */
-  readonly discover?: boolean;
-};
-
-const TIMEOUT_MS = 5_000;
 const READY_PAUSE_MS = 500;
-const MEMBERS = "/v1/members";
-const USER_INVITATIONS = "/v1/tokens/invitations";
-const QUOTAS = "/v1/quotas";
 const LEASES = "/v1/leases";
-const AUTHORITY = "/v1/authority";
-const CERTIFICATES = "/v1/certificates";
 
 /**
  * Reads and writes a Keva cluster. Every method throws {@link KevaError}, whose `effect` says
  * whether a failed write may have happened.
  */
-export class KevaClient {
-  readonly #transport: Transport;
-  readonly #credentials: CredentialStore;
-  readonly #checks: BackgroundChecks | undefined;
-  readonly #timeoutMs: number;
+export class KevaClient extends Administration {
+  readonly #caller: Caller;
   readonly #updater = new Updater(this);
   /** The live objects and registrations, which end with the client. */
   readonly #tasks = new Set<Task>();
 
   constructor(options: KevaClientOptions) {
-    options = checked(options, known.CLIENT);
-    const scheme = (options.caFile ?? options.certFile) === undefined ? "http" : "https";
-    const written = [options.endpoints ?? []].flat().flatMap((text) =>
-      String(text).replace(/,\s*$/, "").split(",")
-    );
-    const endpoints = written.map((text) => {
-      const endpoint = parseEndpoint(text, scheme);
-      if (!endpoint.ok) throw badEndpoint(endpoint.error);
-      return endpoint.value;
-    });
-    const [first, ...others] = endpoints;
-    if (first === undefined) throw badEndpoint("no endpoint was given");
-    const nodes = new EndpointSelector([first, ...others]);
-    const credentials = this.#credentials = credentialStoreFor(options);
-    const usesProxies = (options.fetch ?? options.credentials) === undefined;
-    const clearText = new ClearTextRule(written, endpoints, { usesProxies });
-    this.#transport = new Transport(nodes, credentials, clearText);
-    const replacement = new TokenReplacement(credentials, {
-      onNarrower: options.onNarrowerToken,
-      onOtherKeys: (isAffected) => this.#transport.resetWatches(isAffected),
-    });
-    if (options.discover !== false) {
-      this.#checks = new BackgroundChecks(this.#transport, { nodes, replacement });
-      credentials.onFirstAccepted = () => void this.#checks?.reviewToken();
-    }
-    this.#timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
+    const caller = new Caller(options);
+    super(caller);
+    this.#caller = caller;
   }
 
   /** The URLs of the given endpoints, and of the other members that the client has found. */
   get knownEndpoints(): string[] {
-    return this.#transport.endpoints.map(urlOf);
+    return this.#caller.transport.endpoints.map(urlOf);
   }
 
   /** Wraps `send` for URLs under {@link knownEndpoints}, so that no other cluster serves them. */
   confine(send: Fetch): Fetch {
-    return this.#transport.cluster.confine(send);
+    return this.#caller.transport.cluster.confine(send);
   }
 
   /** @internal The credentials in use, for a proxy that sends requests of its own. */
   async currentCredentials(options: CallOptions = {}): Promise<Credentials> {
     const { signal = new AbortController().signal } = checked(options, known.CALL);
-    const store = this.#credentials;
+    const store = this.#caller.credentials;
     await store.reload(signal);
     // If a node refuses the former token here, the new one takes its place.
     if (store.token !== store.newestToken) await this.endpoints(options).catch(() => {});
@@ -258,11 +153,11 @@ export class KevaClient {
     const interruption = new Interruption(options);
     for (;; await pause(READY_PAUSE_MS, signal)) {
       const leftMs = Math.max(Math.ceil(endsAtMs - performance.now()), READY_PAUSE_MS);
-      const call = { ...options, timeoutMs: Math.min(leftMs, this.#timeoutMs) };
+      const call = { ...options, timeoutMs: Math.min(leftMs, this.#caller.timeoutMs) };
       try {
-        await this.#send({ method: "GET", target: "/readyz", isPublic: true }, call);
+        await this.#caller.send({ method: "GET", target: "/readyz", isPublic: true }, call);
         await this.endpoints(call);
-        return await this.#checks?.refresh();
+        return await this.#caller.checks?.refresh();
       } catch (error) {
         if (!(error instanceof KevaError) || performance.now() >= endsAtMs) throw error;
         interruption.note(error);
@@ -275,7 +170,7 @@ export class KevaClient {
     options = checked(options, known.GET);
     const target = withParameters(keyTarget(bytesOf(key)), queryParametersForRead(options));
     const request = { method: "GET", target, sendsTimeout: true } as const;
-    const { response, body } = await this.#send(request, options);
+    const { response, body } = await this.#caller.send(request, options);
     if (response.status === 204) return null;
     const { headers } = response;
     const expires = headers.get("keva-expires");
@@ -400,7 +295,7 @@ export class KevaClient {
   ): Promise<HistoryRoom> {
     options = checked(options, known.ROOM);
     const target = withParameters("/v1/history/room", bytesParameter("prefix", options.prefix));
-    return await this.#json({ method: "GET", target }, options);
+    return await this.#caller.json({ method: "GET", target }, options);
   }
 
   /**
@@ -435,7 +330,7 @@ export class KevaClient {
     const body = utf8(transactionToJson(transaction));
     const headers = { "content-type": JSON_TYPE };
     const about = { target: TXN_ROUTE, headers, body, sendsTimeout: true, idempotencyKey };
-    return parseTransactionAnswer(await this.#json({ method: "POST", ...about }, options));
+    return parseTransactionAnswer(await this.#caller.json({ method: "POST", ...about }, options));
   }
 
   /**
@@ -451,10 +346,15 @@ export class KevaClient {
     if (arguments.length > 0 && arguments[0] === undefined) throw undefinedOption("prefix");
     const options = checked(withKeys(given as WatchOptions | string, more), known.WATCH);
     const { key, transactions = false } = options;
-    const { prefix = key ?? "", initial = false, from, timeoutMs = this.#timeoutMs, signal } =
-      options;
+    const {
+      prefix = key ?? "",
+      initial = false,
+      from,
+      timeoutMs = this.#caller.timeoutMs,
+      signal,
+    } = options;
     if (typeof from === "object") return this.#watchAfter(from, options);
-    this.#checks?.begin();
+    this.#caller.checks?.begin();
     const parameters = {
       ...bytesParameter("prefix", prefix.length === 0 ? undefined : prefix),
       ...initial && { initial: "true" },
@@ -472,7 +372,13 @@ export class KevaClient {
       after,
       isStale: options.consistency === "stale",
     };
-    return watch(this.#transport, { ...request, timeoutMs, signal, onInterrupted, onPartial });
+    return watch(this.#caller.transport, {
+      ...request,
+      timeoutMs,
+      signal,
+      onInterrupted,
+      onPartial,
+    });
   }
 
   /**
@@ -523,7 +429,7 @@ export class KevaClient {
     const chosen: Record<string, string> = id === undefined ? {} : { id: encodeURIComponent(id) };
     const target = withParameters(LEASES, { ttl: seconds(ttlMs), ...chosen });
     const request = { method: "POST", target, sendsTimeout: true, idempotencyKey } as const;
-    return leaseIn(await this.#json(request, options));
+    return leaseIn(await this.#caller.json(request, options));
   }
 
   /** Starts the time to live of a lease again. Fails with `leaseMissing` if it has ended. */
@@ -556,7 +462,10 @@ export class KevaClient {
     options = checked(options, known.LEASE);
     const target = withParameters(leaseTarget(id), options.keys === true ? { keys: "true" } : {});
     try {
-      const fields = await this.#json({ method: "GET", target, sendsTimeout: true }, options);
+      const fields = await this.#caller.json(
+        { method: "GET", target, sendsTimeout: true },
+        options,
+      );
       const items = fields["items"] as readonly Record<string, unknown>[] | undefined;
       const keys = items?.map((item) => bytesFromJsonField(item, "key") as Uint8Array);
       return {
@@ -578,7 +487,7 @@ export class KevaClient {
   ): Promise<readonly Lease[]> {
     options = checked(options, known.LEASES);
     const target = withParameters(LEASES, bytesParameter("owner", options.owner));
-    const answer = await this.#send({ method: "GET", target, sendsTimeout: true }, options);
+    const answer = await this.#caller.send({ method: "GET", target, sendsTimeout: true }, options);
     return json(answer)["leases"] as readonly Lease[];
   }
 
@@ -593,7 +502,9 @@ export class KevaClient {
       sendsTimeout: true,
     };
     for (let count = 0;;) {
-      const { revoked, left } = json(await this.#send({ method: "DELETE", ...about }, options));
+      const { revoked, left } = json(
+        await this.#caller.send({ method: "DELETE", ...about }, options),
+      );
       count += Number(revoked);
       if (left === 0) return count;
     }
@@ -666,313 +577,9 @@ export class KevaClient {
     return watchHolder(this, bytesOf(name), options);
   }
 
-  /**
-   * Streams a snapshot of all data from one node, with every write acknowledged before the call.
-   * The timeout applies until the response begins. Read `chunks` to the end, or abort the signal.
-   */
-  async backup(options: BackupOptions = {}): Promise<BackupStream> {
-    const { timeoutMs = this.#timeoutMs, ...rest } = checked(options, known.BACKUP);
-    this.#checks?.begin();
-    return await openBackup(this.#transport, { ...rest, timeoutMs });
-  }
-
-  /** The state of all members, as known to the node that answers. */
-  status(options: CallOptions = {}): Promise<ClusterStatus> {
-    return this.#json({ method: "GET", target: "/v1/cluster/status" }, options);
-  }
-
-  /**
-   * Raises the cluster's format level once all nodes run a new version, which enables that
-   * version's features. The nodes cannot return to the old version afterwards. Safe to repeat.
-   */
-  finishUpgrade(options: CallOptions = {}): Promise<FinishedUpgrade> {
-    return this.#json({ method: "POST", target: "/v1/upgrade/finish" }, options);
-  }
-
-  /**
-   * Adjusts the replicated clock by which items expire to the machines' clocks, and returns the
-   * size of the correction. No item expires sooner because of it. Safe to repeat.
-   */
-  async syncClock(options: CallOptions = {}): Promise<{ readonly byMs: number }> {
-    const { byMs } = await this.#json({ method: "POST", target: "/v1/clock/sync" }, options);
-    return { byMs: Number(byMs) };
-  }
-
-  /**
-   * Has all nodes remove overwritten and deleted data from their files, and returns the revision up
-   * to which they do. It does not wait: a node has finished when `erasure.doneRevision` in its
-   * status has reached that revision. Backups still have the data. Safe to repeat.
-   */
-  async eraseHistory(options: CallOptions = {}): Promise<{ readonly revision: number }> {
-    const about = { target: "/v1/history/erase", isRepeatable: true };
-    const request = { method: "POST", ...about, asOf: new AsOfRevisionHeader() } as const;
-    return { revision: Number((await this.#json(request, options))["revision"]) };
-  }
-
-  /**
-   * Prepares a node for being stopped: it hands leadership over, finishes open requests and sends
-   * clients to other nodes. Fails without an effect if writes would stop without this node. The
-   * timeout includes the time for other nodes to catch up.
-   */
-  async drain(node: string, options: CallOptions = {}): Promise<DrainAnswer> {
-    return json(await this.#requestDrain("POST", node, options)) as unknown as DrainAnswer;
-  }
-
-  /** Returns a drained node to service. A restart does so too. */
-  async endDrain(node: string, options: CallOptions = {}): Promise<void> {
-    await this.#requestDrain("DELETE", node, options);
-  }
-
-  /** The members and their roles, as known to the node that answers. */
-  members(options: CallOptions = {}): Promise<MemberList> {
-    return this.#json({ method: "GET", target: MEMBERS }, options);
-  }
-
-  /** Where the members serve clients. Unlike {@link members}, it needs no permission. */
-  endpoints(options: CallOptions = {}): Promise<EndpointList> {
-    return this.#json({ method: "GET", target: `${MEMBERS}/endpoints` }, options);
-  }
-
-  /** The members now and after each change. It reconnects and ends like {@link watch}. */
-  watchMembers(
-    options: CallOptions & InterruptionOptions = {},
-  ): AsyncGenerator<MemberUpdate, void, void> {
-    options = checked(options, known.FOLLOW);
-    const { timeoutMs = this.#timeoutMs, signal } = options;
-    this.#checks?.begin();
-    return watchMembers(this.#transport, { ...options, timeoutMs, signal });
-  }
-
-  /** Invites one new node. This replaces any earlier invitation for the name. */
-  inviteMember(name: string, options: CallOptions = {}): Promise<Invitation> {
-    return this.#changeMember({ method: "POST", target: MEMBERS, name }, options);
-  }
-
-  /**
-   * Makes an invitation for `count` nodes, which choose their names. It replaces the previous
-   * invitation of this kind.
-   */
-  inviteMembers(count: number, options: CallOptions = {}): Promise<Invitation> {
-    const target = `${MEMBERS}/invitation?count=${encodeURIComponent(count)}`;
-    return this.#changeMember({ method: "POST", target }, options);
-  }
-
-  /** Ends the invitation of {@link inviteMembers}, if there is one. */
-  withdrawInvitation(options: CallOptions = {}): Promise<MemberList> {
-    return this.#changeMember({ method: "DELETE", target: `${MEMBERS}/invitation` }, options);
-  }
-
-  /** Removes a member for good, or withdraws its invitation. Refused if writes would stop. */
-  removeMember(name: string, options: CallOptions = {}): Promise<Removal> {
-    return this.#removeMember({ method: "DELETE", target: MEMBERS, name }, options);
-  }
-
-  /** Removes a member that is down, and invites a new node with the same name. */
-  replaceMember(name: string, options: CallOptions = {}): Promise<Invitation & Removal> {
-    return this.#removeMember({ method: "POST", target: `${MEMBERS}/replace`, name }, options);
-  }
-
-  /** Records where a member runs now: `host:port,host:port`, for other nodes and for clients. */
-  moveMember(name: string, to: string, options: CallOptions = {}): Promise<MemberList> {
-    const target = `${MEMBERS}/move?to=${encodeURIComponent(to)}`;
-    return this.#changeMember({ method: "POST", target, name }, options);
-  }
-
-  /** The authorised keys of the nodes and the state of the links, as known to one node. */
-  keys(options: CallOptions = {}): Promise<KeysView> {
-    return this.#json({ method: "GET", target: "/v1/cluster/keys" }, options);
-  }
-
-  /** Makes one node reload the authorised keys from its files. Safe to repeat. */
-  reloadKeys(options: CallOptions = {}): Promise<KeysView> {
-    return this.#json({ method: "POST", target: "/v1/cluster/keys/reload" }, options);
-  }
-
-  /** All tokens, without their secrets. */
-  async tokens(options: CallOptions = {}): Promise<readonly TokenView[]> {
-    const answer = await this.#send({ method: "GET", target: "/v1/tokens" }, options);
-    return json(answer)["tokens"] as readonly TokenView[];
-  }
-
-  /** Creates a token. The result contains its secret, which cannot be retrieved later. */
-  async createToken(
-    name: string,
-    roles: readonly string[] = [],
-    options: TokenOptions = {},
-  ): Promise<NewToken> {
-    options = checked(options, known.TOKEN);
-    const { prefixes = [], readOnly = false, quotaBytes, lifetimeMs } = options;
-    // `prefixes` and `readOnly` are sent only if set, because older nodes refuse unknown fields.
-    const access = (prefixes.length > 0 || readOnly) && { prefixes, readOnly };
-    const sent = jsonRequest({ name, roles, ...access, quotaBytes, lifetimeMs });
-    const request = {
-      method: "POST",
-      target: "/v1/tokens",
-      ...sent,
-      asOf: new AsOfRevisionHeader(),
-    } as const;
-    return await this.#json(request, options);
-  }
-
-  /** Creates a one-time secret for {@link logIn}. It replaces earlier ones for the name. */
-  async inviteUser(name: string, options: InviteOptions = {}): Promise<UserInvitation> {
-    options = checked(options, known.INVITE);
-    const sent = jsonRequest({
-      name,
-      roles: options.roles,
-      ttlMs: options.ttlMs,
-      lifetimeMs: options.lifetimeMs,
-    });
-    const about = {
-      target: USER_INVITATIONS,
-      ...sent,
-      isRepeatable: true,
-      asOf: new AsOfRevisionHeader(),
-    };
-    return await this.#json({ method: "POST", ...about }, options);
-  }
-
-  /** The invitations for users that can still be used, without their secrets. */
-  async userInvitations(options: CallOptions = {}): Promise<readonly OpenInvitation[]> {
-    const answer = await this.#send({ method: "GET", target: USER_INVITATIONS }, options);
-    return json(answer)["invitations"] as readonly OpenInvitation[];
-  }
-
-  /** Exchanges an invitation for its token. A retry with the same nonce gets the same token. */
-  async logIn({ name, secret, nonce }: Login, options: CallOptions = {}): Promise<NewToken> {
-    const sent = jsonRequest({ name, secret, nonce });
-    const request = { method: "POST", target: "/v1/login", ...sent, isRepeatable: true } as const;
-    return await this.#json({ ...request, secret: "the invitation" }, options);
-  }
-
-  /** Revokes a token, or the invitation for one. */
-  async revokeToken(nameOrId: string, options: AccessChangeOptions = {}): Promise<TokenChange> {
-    return await this.#revoke("/v1/tokens", nameOrId, options);
-  }
-
-  /** All rules that apply on the node that answers. */
-  policy(options: CallOptions = {}): Promise<PolicyView> {
-    return this.#json({ method: "GET", target: "/v1/policy" }, options);
-  }
-
-  /** Adds a rule in the form that {@link policy} returns, such as `p, ci, app/, write`. */
-  async addPolicy(rule: string, options: AccessChangeOptions = {}): Promise<PolicyChange> {
-    options = checked(options, known.POLICY);
-    const sent = jsonRequest({ rule }, keepAdmin(options));
-    const request = {
-      method: "POST",
-      target: "/v1/policy",
-      ...sent,
-      asOf: new AsOfRevisionHeader(),
-    } as const;
-    return await this.#json(request, options);
-  }
-
-  async removePolicy(rule: string, options: AccessChangeOptions = {}): Promise<PolicyChange> {
-    options = checked(options, known.POLICY);
-    const target = `/v1/policy?rule=${encodeURIComponent(rule)}`;
-    const about = { target, headers: keepAdmin(options), asOf: new AsOfRevisionHeader() };
-    return await this.#json({ method: "DELETE", ...about }, options);
-  }
-
-  /** The prefixes that have a quota, with their use. */
-  async quotas(options: CallOptions = {}): Promise<readonly PrefixQuotaView[]> {
-    const answer = await this.#send({ method: "GET", target: QUOTAS }, options);
-    return json(answer)["quotas"] as readonly PrefixQuotaView[];
-  }
-
-  /** Limits the data under a prefix. Writes beyond that fail with `quotaExceeded`. */
-  async setQuota(
-    prefix: Bytes,
-    quotaBytes: number,
-    options: CallOptions & { readonly all?: boolean | undefined } = {},
-  ): Promise<void> {
-    options = checked(options, known.QUOTA);
-    checkPrefixGiven(prefix, options.all);
-    const target = quotaTarget(prefix);
-    const about = { target, isRepeatable: true, asOf: new AsOfRevisionHeader() };
-    await this.#send({ method: "PUT", ...about, ...jsonRequest({ quotaBytes }) }, options);
-  }
-
-  async removeQuota(
-    prefix: Bytes,
-    options: CallOptions & { readonly all?: boolean | undefined } = {},
-  ): Promise<void> {
-    options = checked(options, known.QUOTA);
-    const target = quotaTarget(prefix);
-    checkPrefixGiven(prefix, options.all);
-    await this.#send({ method: "DELETE", target, asOf: new AsOfRevisionHeader() }, options);
-  }
-
-  /** What the caller itself may do. It needs no permission. */
-  permissions(options: CallOptions = {}): Promise<OwnPermissions> {
-    return this.#json({ method: "GET", target: "/v1/policy/own" }, options);
-  }
-
-  /** Whether the policy allows an action, and which rule decides. */
-  async testPolicy(
-    { key, ...question }: PolicyQuestion,
-    options: CallOptions = {},
-  ): Promise<PolicyVerdict> {
-    const keyBase64 = key && bytesOf(key).toBase64();
-    const sent = jsonRequest({ ...question, keyBase64 });
-    return await this.#json({ method: "POST", target: "/v1/policy/test", ...sent }, options);
-  }
-
-  /** The certificate authorities of the cluster that clients should trust. Needs no permission. */
-  authority(options: CallOptions = {}): Promise<AuthorityView> {
-    return this.#json({ method: "GET", target: AUTHORITY, isPublic: true }, options);
-  }
-
-  /**
-   * Makes a new certificate authority, unless a rotation is under way. The former authority stays
-   * trusted until the rotation is finished.
-   */
-  rotateAuthority(options: CallOptions = {}): Promise<Rotation> {
-    return this.#changeAuthority({ target: `${AUTHORITY}/rotate` }, options);
-  }
-
-  /** Drops the former certificate authority and its client certificates. Safe to repeat. */
-  async finishRotation(options: FinishRotationOptions = {}): Promise<Rotation> {
-    options = checked(options, known.FINISH_ROTATION);
-    const target = `${AUTHORITY}/finish${options.force === true ? "?force=true" : ""}`;
-    return await this.#changeAuthority({ target }, options);
-  }
-
-  /** The client certificates that the authority has issued and that are not revoked. */
-  certificates(options: CallOptions = {}): Promise<CertificateList> {
-    return this.#json({ method: "GET", target: CERTIFICATES }, options);
-  }
-
-  /** Issues a client certificate. `publicKey` is ECDSA on the curve P-256, as PEM. */
-  async issueCertificate(
-    name: string,
-    publicKey: string,
-    options: IssueOptions = {},
-  ): Promise<IssuedCertificate> {
-    options = checked(options, known.ISSUE);
-    const sent = jsonRequest({ name, publicKey, ttlMs: options.ttlMs });
-    return await this.#changeAuthority({ target: CERTIFICATES, ...sent }, options);
-  }
-
-  /** Revokes the certificate with this id, or all with this name, and closes their connections. */
-  async revokeCertificate(
-    nameOrId: string,
-    options: AccessChangeOptions = {},
-  ): Promise<Revocation> {
-    return await this.#revoke(CERTIFICATES, nameOrId, options);
-  }
-
-  #revoke<T>(route: string, nameOrId: string, options: AccessChangeOptions): Promise<T> {
-    options = checked(options, known.POLICY);
-    const target = `${route}?name=${encodedName(nameOrId)}`;
-    const about = { target, headers: keepAdmin(options), asOf: new AsOfRevisionHeader() };
-    return this.#json({ method: "DELETE", ...about }, options);
-  }
-
   /** Ends live objects, registrations and the search for members. Calls still work afterwards. */
   async close(): Promise<void> {
-    await Promise.all([...this.#tasks, this.#checks].map((task) => task?.close()));
+    await Promise.all([...this.#tasks, this.#caller.checks].map((task) => task?.close()));
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -989,59 +596,23 @@ export class KevaClient {
     return task;
   }
 
-  async #changeMember<T>(
-    change: Pick<Request, "method" | "target"> & { readonly name?: string },
-    options: CallOptions,
-  ): Promise<T> {
-    const { method, target } = change;
-    const named = "name" in change
-      ? withParameters(target, { name: encodedName(change.name) })
-      : target;
-    const request = { method, target: named, sendsTimeout: true, isRepeatable: true };
-    return await this.#json({ ...request, asOf: new AsOfRevisionHeader() }, options);
-  }
-
-  #removeMember<T extends Removal>(
-    request: Pick<Request, "method" | "target"> & { readonly name: string },
-    options: CallOptions,
-  ): Promise<T> {
-    const { timeoutMs = this.#timeoutMs, signal } = options;
-    const members = (signal: AbortSignal) => this.members({ timeoutMs, signal });
-    return awaitRemoval(this.#changeMember<T>(request, options), { members, timeoutMs, signal });
-  }
-
-  #changeAuthority<T>(
-    change: Pick<Request, "target" | "headers" | "body">,
-    options: CallOptions,
-  ): Promise<T> {
-    const request = {
-      method: "POST",
-      ...change,
-      isRepeatable: true,
-      asOf: new AsOfRevisionHeader(),
-    } as const;
-    return this.#json(request, options);
-  }
-
   #changeLease(method: "POST" | "DELETE", id: string, options: CallOptions): Promise<Answer> {
     const target = leaseTarget(id);
-    return this.#send({ method, target, sendsTimeout: true, isRepeatable: true }, options);
+    return this.#caller.send({ method, target, sendsTimeout: true, isRepeatable: true }, options);
   }
 
   #pageRequests(options: CallOptions): ListPageFetcher {
-    return (target) => this.#json({ method: "GET", target, sendsTimeout: true }, options);
-  }
-
-  #requestDrain(method: "POST" | "DELETE", node: string, options: CallOptions): Promise<Answer> {
-    const { timeoutMs = this.#timeoutMs, signal } = checked(options, known.CALL);
-    return requestDrain(this.#transport, { method, node, timeoutMs, signal });
+    return (target) => this.#caller.json({ method: "GET", target, sendsTimeout: true }, options);
   }
 
   #write(method: "PUT" | "DELETE", key: Bytes, write: KeyWrite): Promise<Answer> {
     const { options, parameters = {}, ...more } = write;
     const target = withParameters(keyTarget(bytesOf(key)), parameters);
     const { idempotencyKey = randomKey() } = options;
-    return this.#send({ method, target, sendsTimeout: true, idempotencyKey, ...more }, options);
+    return this.#caller.send(
+      { method, target, sendsTimeout: true, idempotencyKey, ...more },
+      options,
+    );
   }
 
   /** The time becomes a revision first, or an age would mean a later one after a reconnection. */
@@ -1058,68 +629,19 @@ export class KevaClient {
     { isRepeatable = true } = {},
   ): Parameters<typeof history>[0] {
     return (method, target) =>
-      this.#json({ method, target, sendsTimeout: true, isRepeatable }, options);
-  }
-
-  /** Sends a request whose answer is a JSON object. The node is trusted to send a `T`. */
-  async #json<T = Record<string, unknown>>(request: Call, options: CallOptions): Promise<T> {
-    return json(await this.#send(request, options)) as T;
-  }
-
-  /** A method that has more options than those of every call has checked them before. */
-  #send(request: Call, options: CallOptions): Promise<Answer> {
-    options = checked(options, known.CALL);
-    this.#checks?.begin();
-    const timeoutMs = options.timeoutMs ?? this.#timeoutMs;
-    const mark = options.asJob !== undefined &&
-      { headers: { ...request.headers, "keva-job": options.asJob } };
-    return this.#transport.send({ ...request, ...mark, timeoutMs, signal: options.signal });
+      this.#caller.json({ method, target, sendsTimeout: true, isRepeatable }, options);
   }
 }
 
 type Task = { start(): Promise<void>; close(): Promise<void> };
-
-type Call = Omit<Request, "timeoutMs" | "signal">;
 
 type KeyWrite = Pick<Request, "headers" | "body"> & {
   readonly parameters?: Record<string, string>;
   readonly options: WriteOptions;
 };
 
-function credentialStoreFor(options: KevaClientOptions): CredentialStore {
-  const { token, tokenFile, caFile, certFile, keyFile, credentials } = options;
-  const hasTlsFiles = (caFile ?? certFile) !== undefined;
-  const hasFiles = hasTlsFiles || tokenFile !== undefined;
-  const [message] = Object.entries({
-    "token and tokenFile exclude each other": token !== undefined && tokenFile !== undefined,
-    "fetch excludes caFile and certFile": hasTlsFiles && options.fetch !== undefined,
-    "credentials excludes tokenFile, caFile and certFile": hasFiles && credentials !== undefined,
-    "keyFile needs certFile": keyFile !== undefined && certFile === undefined,
-  }).find(([, isWrong]) => isWrong) ?? [];
-  if (message !== undefined) {
-    const next = "Correct the options of KevaClient.";
-    throw new KevaError({ code: "parameterInvalid", effect: "none", message, next });
-  }
-  const sources = hasFiles ? credentialsInFiles(options) : [credentials ?? []].flat();
-  const fixed = { token, fetch: options.fetch ?? fetch };
-  return new CredentialStore(fixed, { sources, onError: options.onCredentialsError });
-}
-
-function jsonRequest(value: unknown, headers = {}): Pick<Request, "headers" | "body"> {
-  return { headers: { "content-type": JSON_TYPE, ...headers }, body: utf8(JSON.stringify(value)) };
-}
-
-function keepAdmin(options: AccessChangeOptions): Record<string, string> {
-  return options.keepAdmin === true ? { "keva-keep-admin": "true" } : {};
-}
-
 function seconds(ms: number): string {
   return String(Math.round(ms) / 1000);
-}
-
-function quotaTarget(prefix: Bytes): string {
-  bytesOf(prefix); // a missing prefix must not become an empty one
-  return withParameters(QUOTAS, bytesParameter("prefix", prefix));
 }
 
 function leaseTarget(id: string): string {
@@ -1142,9 +664,4 @@ function conditions(options: WriteOptions): Record<string, string> {
   const { ifRevision } = options;
   if (ifRevision === undefined) return {};
   return ifRevision === 0 ? { "if-none-match": "*" } : { "if-match": `"${ifRevision}"` };
-}
-
-function badEndpoint(message: string): KevaError {
-  const next = "Name one or more nodes as host:port, as in localhost:3801.";
-  return new KevaError({ code: "badEndpoint", effect: "none", message, next });
 }

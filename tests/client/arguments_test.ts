@@ -30,7 +30,9 @@ const ARGUMENTS: Record<string, unknown[]> = {
 
 Deno.test("every method refuses an option that it does not know", async () => {
   const without = ["constructor", "knownEndpoints", "confine", "close"];
-  const all = Object.getOwnPropertyNames(KevaClient.prototype);
+  const all = [KevaClient, Object.getPrototypeOf(KevaClient)].flatMap(({ prototype }) =>
+    Object.getOwnPropertyNames(prototype)
+  );
   for (const name of all.filter((name) => !without.includes(name))) {
     const before = ARGUMENTS[name] ?? Array((KevaClient.prototype as any)[name].length).fill("a");
     await assertRefused((keva) => keva[name](...before, { nx: true }), /no option nx/, name);

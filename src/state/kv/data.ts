@@ -1,6 +1,6 @@
 /**
  * The replicated data: items with their expiry times, leases, records, and remembered requests.
- * `store.ts` changes it by applying commands, and `snapshot/loader.ts` fills it from a snapshot.
+ * `executor.ts` changes it by applying commands, and `snapshot/loader.ts` fills it from a snapshot.
  */
 
 import { type Hash, invariant, limits } from "../../base/mod.ts";

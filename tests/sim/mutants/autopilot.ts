@@ -41,9 +41,9 @@ export const AUTOPILOT_MUTANTS: readonly Mutant[] = [
   {
     name: "quota-forgotten-by-snapshots",
     story: "A node that has loaded a snapshot accepts writes that the others refuse.",
-    ...of("state/kv/store.ts"),
-    find: "this.#followQuota();\n    this.#timeSetting = stored",
-    replace: "this.#timeSetting = stored",
+    ...of("state/kv/executor.ts"),
+    find: "this.#followQuota();\n    this.timeSetting = stored",
+    replace: "this.timeSetting = stored",
     expects: /disagrees about entry/,
   },
   {

@@ -134,10 +134,10 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
   {
     name: "etcd-late-expiry-ignores-renewal",
     story: "A lease that was renewed after the leader had found it expired ends nevertheless.",
-    file: "src/state/kv/store.ts",
+    file: "src/state/kv/executor.ts",
     net: "tests/state/kv/commands/action_test.ts",
     only: "ends a lease at its time",
-    find: "(leases.get(id)?.expiresMs ?? Infinity) <= this.timeMs",
+    find: "(leases.get(id)?.expiresMs ?? Infinity) <= this.#data.timeMs",
     replace: "leases.get(id) !== undefined",
     expects: /the items after entry 6 differ from the model/,
   },

@@ -143,7 +143,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "transaction-in-part",
     story: "A transaction leaves out the first of its changes.",
-    ...of("state/kv/store.ts"),
+    ...of("state/kv/executor.ts"),
     find: "for (const mutation of mutations) this.#mutate(mutation);",
     replace: "for (const mutation of mutations.slice(1)) this.#mutate(mutation);",
     suits: (swarm) => swarm.tellers > 1 && swarm.delayMsMax === 20,
@@ -275,17 +275,17 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "clock-in-apply",
     story: "Each node applies a command with the time of its own clock.",
     ...of("state/kv/store.ts"),
-    find: "command.timeMs + this.#timeSetting.correctionMs",
+    find: "command.timeMs + this.#executor.timeSetting.correctionMs",
     replace:
-      "command.timeMs + this.#timeSetting.correctionMs + Math.floor(performance.now() % 100)",
+      "command.timeMs + this.#executor.timeSetting.correctionMs + Math.floor(performance.now() % 100)",
     expects: /has the state .* but/,
   },
   {
     name: "revision-counts-per-key",
     story: "Revisions count the writes of a key, so that they repeat after it was deleted.",
-    ...of("state/kv/store.ts"),
-    find: "[this.applied, leaseIdOfLifetime(lifetime)]",
-    replace: "[(this.find(key)?.revision ?? 0) + 1, leaseIdOfLifetime(lifetime)]",
+    ...of("state/kv/executor.ts"),
+    find: "[this.#data.applied, leaseIdOfLifetime(lifetime)]",
+    replace: "[(this.#data.find(key)?.revision ?? 0) + 1, leaseIdOfLifetime(lifetime)]",
     suits: (swarm) => swarm.etcdClients > 0,
     expects: /differ from the model/,
   },
@@ -302,7 +302,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "half-a-command",
     story: "A command is applied although its check fails.",
-    ...of("state/kv/store.ts"),
+    ...of("state/kv/executor.ts"),
     find:
       '      return { kind: "checkFailed", check, revision: this.#revisionOf(checks[check] as Check) };',
     replace: "      for (const one of mutations) this.#mutate(one);\n" +
@@ -359,8 +359,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "request-remembered-by-its-taker",
     story: "Idempotency keys are not remembered.",
-    ...of("state/kv/store.ts"),
-    find: "    requests.add(name, { proof, outcome, timeMs: this.timeMs });\n",
+    ...of("state/kv/executor.ts"),
+    find: "    requests.add(name, { proof, outcome, timeMs: this.#data.timeMs });\n",
     replace: "",
     suits: (swarm) => swarm.counters > 1,
     expects: /got two different answers/,
@@ -377,10 +377,10 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "expires-by-each-nodes-clock",
     story: "Each node uses its own clock to decide which items have expired.",
-    ...of("state/kv/store.ts"),
-    find: "this.#data.expiries.due(this.timeMs, mutation.countMax)",
+    ...of("state/kv/executor.ts"),
+    find: "this.#data.expiries.due(this.#data.timeMs, mutation.countMax)",
     replace:
-      "this.#data.expiries.due(this.timeMs - Math.floor(performance.now() % 100), mutation.countMax)",
+      "this.#data.expiries.due(this.#data.timeMs - Math.floor(performance.now() % 100), mutation.countMax)",
     suits: (swarm) => swarm.expiring > 0,
     expects: /has the state .* but/,
   },

@@ -22,7 +22,7 @@ export const SETTINGS_MUTANTS: readonly Mutant[] = [
   {
     name: "settings-type-dropped",
     story: "A write that fits is stored with its default type.",
-    ...of("state/kv/store.ts"),
+    ...of("state/kv/executor.ts"),
     find: "if (typed.value !== put) mutations",
     replace: "if (typed.value === put) mutations",
     expects: /has lost its type|judged by the wrong type/,

@@ -30,7 +30,7 @@ export const SHARING_MUTANTS: readonly Mutant[] = [
   {
     name: "sharing-unseen-lease-is-free",
     story: "A caller may use any lease that its node has not seen yet.",
-    ...of("state/kv/store.ts"),
+    ...of("state/kv/executor.ts"),
     find: "owner.revision > sender.asOf;",
     replace: "false;",
     expects: /by greedy changes the lease/,
@@ -46,7 +46,7 @@ export const SHARING_MUTANTS: readonly Mutant[] = [
   {
     name: "sharing-no-lease-reserve",
     story: "A full pool of leases refuses everybody.",
-    ...of("state/kv/store.ts"),
+    ...of("state/kv/executor.ts"),
     find: "leases.pool.fits(sender.account, 1, sender)",
     replace: "leases.size < limits.leasesMax",
     expects: /gets no lease beside the greedy caller/,

@@ -36,7 +36,7 @@ export type PlannedEntry = {
 };
 
 /** The state before the transaction. */
-type StateBefore = {
+export type StateBefore = {
   readonly leases: Pick<Leases, "get">;
   find(key: Uint8Array): StoredItem | undefined;
   range(range: KeyRange, reverse: boolean): Iterable<StoredItem>;
