@@ -12,6 +12,7 @@ import { poolForThisMachine, runInPool } from "./pool.ts";
 import {
   isShort,
   needsBuild,
+  productTestFiles,
   testFilesUnder,
   type TestJob,
   testJobs,
@@ -22,7 +23,7 @@ import { type Job, killJobs, type Outcome, runJob } from "./test_run.ts";
 
 const USAGE = `deno task test                checks lint, and runs the short tests
 deno task test PATH…          runs the tests under these paths, also long ones
-deno task test:all            checks formatting, types and lint, and runs every test
+deno task test:all            checks formatting, types and lint, and runs every test of the product
 deno task test:all --rest     only what deno task test leaves out
 deno task test:all --skipped  only the tests that the last runs skipped; fails if one is skipped
                               again that this machine could run`;
@@ -48,11 +49,11 @@ let leftOut: string[] = [];
 async function main(args: string[]): Promise<void> {
   if (args.includes("--skipped")) return await runSkipped();
   if (args.includes("--rest")) {
-    await run([TYPES, FORMAT], testJobs(filesFor("tests").filter((file) => !isShort(file))));
+    await run([TYPES, FORMAT], testJobs(productTestFiles().filter((file) => !isShort(file))));
     return await storeSkips([...await storedSkips() ?? [], ...skipsOf(outcomes)]);
   }
   if (args.length > 0) return await run([], testJobs(args.flatMap(filesFor)));
-  const files = filesFor("tests");
+  const files = productTestFiles();
   if (isAll) await run([TYPES, LINT, FORMAT], testJobs(files));
   else {
     leftOut = files.filter((file) => !isShort(file));
@@ -68,7 +69,7 @@ async function runSkipped(): Promise<void> {
     return;
   }
   // Long files have jobs of their own, so a job has the same name in every run.
-  const jobs = testJobs(filesFor("tests")).flatMap((job) => {
+  const jobs = testJobs(productTestFiles()).flatMap((job) => {
     const tests = before.filter((skip) => skip.job === job.name).map(({ test }) => test);
     return tests.length === 0 ? [] : [withOnly(job, tests)];
   });

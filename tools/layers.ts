@@ -128,7 +128,18 @@ export const LAYERS: Layer[] = [
       "apps/formats",
     ],
   },
-  { folder: "apps/revert", imports: ["base", "model", "client", "apps/common", "apps/backups"] },
+  {
+    folder: "apps/revert",
+    imports: [
+      "base",
+      "model",
+      "consensus/members",
+      "storage/backup",
+      "client",
+      "apps/common",
+      "apps/backups",
+    ],
+  },
   {
     folder: "apps/cli",
     // `keva inspect` uses storage and kv. `keva serve` starts a node with its service and api.

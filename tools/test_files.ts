@@ -94,12 +94,15 @@ const SHORT_END_TO_END = ["reads", "majority", "leader_kills", "init", "etcdctl"
 const SIMULATIONS = ["new_seeds", "replicas/replicas", "sharing/sharing"]
   .map((name) => `tests/sim/${name}_test.ts`);
 const SIMULATION_SECONDS = 20;
-/** These test the benchmarks and not the product, so `deno task test` leaves them out. */
-const BENCH = "tests/bench/";
 
 /** The test files in a folder, or the file itself. */
 export function testFilesUnder(path: string): string[] {
   return filesUnder(path.replace(/^\.\/|\/$/g, "")).filter((file) => file.endsWith("_test.ts"));
+}
+
+/** The tests that a change must pass. Those of the benchmarks run only if they are named. */
+export function productTestFiles(): string[] {
+  return testFilesUnder("tests").filter((file) => !file.startsWith("tests/bench/"));
 }
 
 export function needsBuild(file: string): boolean {
@@ -109,7 +112,7 @@ export function needsBuild(file: string): boolean {
 /** Whether `deno task test` runs this file. */
 export function isShort(file: string): boolean {
   if (needsBuild(file)) return SHORT_END_TO_END.includes(file);
-  return !(file in LONG_FILES) && !file.startsWith(BENCH);
+  return !(file in LONG_FILES);
 }
 
 export interface TestJob extends Job {

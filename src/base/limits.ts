@@ -483,8 +483,6 @@ export const limits = {
    */
   controlFramesPerSecondMax: 2_000,
 
-  /** The highest value for `http.client_threads`, which is accepted but ignored. */
-  clientThreadsCeiling: 16,
   /** File descriptors that the runtime needs for a thread. */
   openFilesPerThread: 16,
   /**

@@ -10,6 +10,13 @@
  */
 
 export * from "./public.ts";
+export {
+  type Endpoint,
+  parseEndpoint,
+  parseEndpoints,
+  PORT_STANDARD,
+  urlOf,
+} from "./transport/endpoint.ts";
 export { ClearTextRule, isExposed } from "./transport/clear_text.ts";
 export { requireOneOrigin } from "./transport/one_origin.ts";
 export { isLockedOut } from "./error.ts";

@@ -6,12 +6,4 @@ export { type Fetch, KevaClient, type KevaClientOptions } from "./client.ts";
 export { connect, type ConnectedClient, type ConnectOptions } from "./connect.ts";
 export type { Credentials } from "./transport/credentials.ts";
 export { type Effect, KevaError } from "./error.ts";
-export {
-  type Endpoint,
-  parseEndpoint,
-  parseEndpoints,
-  PORT_STANDARD,
-  urlOf,
-} from "./transport/endpoint.ts";
-export { keyTarget } from "./encoding/key_target.ts";
 export type * from "./types.ts";

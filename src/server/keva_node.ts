@@ -10,7 +10,6 @@ import {
 import { type Address, err, limits, type Log, ok, type Process, type Result } from "../base/mod.ts";
 import {
   bootstrapQuorum,
-  CLIENT_THREADS_WARNING,
   type Config,
   isNodeKeyInMemberRegistry,
   listenAddresses,
@@ -93,7 +92,6 @@ export class KevaNode {
     if (!authorised.ok) return err({ reason: authorised.error });
     const halted = Promise.withResolvers<string>();
     const halt = { isPermanent: false };
-    if (config.http.clientThreads) log.warn(CLIENT_THREADS_WARNING);
     const reserved = limits.openFilesReserved +
       (config.tls === undefined ? 0 : limits.halfOpenClientsMax);
     const { busyFilesMax, ...files } = affordable(

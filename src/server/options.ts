@@ -22,8 +22,6 @@ export type KevaNodeOptions = {
   readonly tls?: ReloadableTlsCredentials | undefined;
   /** How to reach S3 for backups. Absent: as the environment variables of this process say. */
   readonly outside?: S3Environment;
-  /** @deprecated It is ignored: the main thread serves all clients. */
-  readonly threads?: unknown;
   /** If false, the node opens no port for clients, and is used only through `KevaNode.client()`. */
   readonly http?: boolean;
   /** Set while a cluster is founded, so that an empty policy of its backup grants nothing. */

@@ -107,17 +107,6 @@ Deno.test("KevaNode.open() accepts a configuration, and its client needs a token
     await assert.rejects(nobody, /no \[\[node\]\] has the identity "b"/);
   }));
 
-Deno.test("http.client_threads is accepted, with a warning", () =>
-  inDirectory(async (directory) => {
-    const config = `http.client_threads = 2\n[[node]]\nidentity = "a"\naddress = "127.0.0.1"\n` +
-      `keva_port = ${freePort()}\nuser_port = ${freePort()}\nwait_time = 0.2\n`;
-    const warnings: string[] = [];
-    const log = { ...silentLog, warn: (event: string) => void warnings.push(event) };
-    const node = await KevaNode.open({ directory, config, identity: "a", log });
-    await node.stop();
-    assert.ok(warnings.some((one) => one.startsWith("http.client_threads is ignored")));
-  }));
-
 Deno.test("a request after reload() meets the new policy, also if nobody waits for the reload", () =>
   inDirectory(async (directory) => {
     const [port, path] = [freePort(), `${directory}/policy.csv`];

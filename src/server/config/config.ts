@@ -140,7 +140,7 @@ export function nodeConfig(
 function sharedSettings({ value, origin }: LoadedConfig): Record<string, string> {
   const shared = settings().filter(({ path }) =>
     origin(path).kind !== "default" && path[0] !== "network" && path[0] !== "keys" &&
-    !["leader_priority", "client_threads", "memory_bytes", "cache_bytes", "scrub_bytes_per_second"]
+    !["leader_priority", "memory_bytes", "cache_bytes", "scrub_bytes_per_second"]
       .includes(
         path[1] as string,
       )
@@ -331,7 +331,6 @@ function clusterConfig(raw: RawConfig): ClusterConfig {
       { listenClientPort: raw.network.listen_client_port },
     http: {
       hosts: raw.http.hosts,
-      ...raw.http.client_threads > 0 && { clientThreads: raw.http.client_threads },
     },
     keys: {
       ...(raw.keys.private_key !== undefined && { privateKey: raw.keys.private_key }),

@@ -10,7 +10,7 @@
 export * from "./config.ts";
 export { configFromLegacyEnv, type LegacyEnvConfig } from "./dkv.ts";
 export { checkReachability } from "./reach.ts";
-export { CLIENT_THREADS_WARNING, type Setting, settings } from "./schema.ts";
+export { type Setting, settings } from "./schema.ts";
 export {
   type ConfigProblem,
   type ConfigSources,

@@ -83,11 +83,6 @@ const tables = {
   }),
   http: table({
     hosts: hostNamesSetting(),
-    client_threads: integerSetting("threads", {
-      defaultValue: 0,
-      min: 0,
-      max: limits.clientThreadsCeiling,
-    }),
   }),
   keys: table({
     private_key: pathSetting("node.key in the working directory"),
@@ -246,6 +241,3 @@ export function describeValidKeyPlacements(key: string): string[] {
   return Object.entries(all).filter(([, { fields }]) => Object.hasOwn(fields, key))
     .map(([name]) => name === "node" ? "in [[node]]" : `in [${name}]`);
 }
-
-export const CLIENT_THREADS_WARNING =
-  "http.client_threads is ignored: the main thread serves all clients";

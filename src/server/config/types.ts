@@ -42,8 +42,6 @@ export type ClusterConfig = {
   readonly http: {
     /** Allowed values of the header `Host`, in addition to the addresses of the nodes. */
     readonly hosts: readonly string[];
-    /** This setting is ignored, with a warning: the main thread serves all clients. */
-    readonly clientThreads?: number;
   };
   readonly keys: {
     /** Default: `node.key` in the working directory. */

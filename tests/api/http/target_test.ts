@@ -10,7 +10,7 @@ import {
   targetsKeyRoute,
 } from "../../../src/api/http/target.ts";
 import { hex, latin1Bytes, type Result } from "../../../src/base/mod.ts";
-import { keyTarget } from "../../../src/client/mod.ts";
+import { keyTarget } from "../../../src/client/encoding/key_target.ts";
 import type { HttpError } from "../../../src/api/http/errors.ts";
 import { fc } from "../../support/property.ts";
 

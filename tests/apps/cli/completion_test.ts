@@ -43,7 +43,7 @@ Deno.test("Tab offers commands, options, choices and files from the definitions"
     "quota ": ["help", "list", "remove", "set"],
     "token create --q": ["--quota"],
     "token invite --l": ["--lifetime"],
-    "member add --ou": ["--out"],
+    "member invite --ou": ["--out"],
     "ls --rev": ["--reverse", "--revision"],
     "get --consistency ": ["linearizable", "stale"],
     "get --consistency=s": ["--consistency=stale"],

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/mod.ts";
-import { keyTarget } from "../../../src/client/mod.ts";
+import { keyTarget } from "../../../src/client/encoding/key_target.ts";
 import { fc } from "../../support/property.ts";
 
 const ROUTE = "/v1/storage/key/";

@@ -14,7 +14,7 @@ Deno.test("parseInvitation() ignores line breaks, quotes and the text around it"
     const given of [
       text,
       `keva join ${text}\n`,
-      `Run this:\r\n  keva join "${text}" --spare\r\nRegards`,
+      `Run this:\r\n  keva join "${text}" --learner\r\nRegards`,
       `${text}\nand more words`,
       lines.join("\r\n"),
       lines.join(" \\\n  "),

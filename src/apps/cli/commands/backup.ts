@@ -39,7 +39,7 @@ import { itemCountText } from "../../common/mod.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { type ExportedItem, formatItem } from "../../formats/mod.ts";
 import { keyBase64Option, keyHexOption, parsePrefix } from "../io/key_argument.ts";
-import { clientCommand, impliedPrefixOption, timeoutOption } from "../io/options.ts";
+import { clientCommand, timeoutOption } from "../io/options.ts";
 import { allKeysOption, checkPrefixReach, rawPrefixOption } from "../io/prefix_reach.ts";
 import { backupAppOf } from "../connect/backup_app.ts";
 
@@ -130,7 +130,6 @@ function printCommand(context: Context) {
     .addOption(atOption(context))
     .addOption(clusterIdOption())
     .addOption(ageIdentityOption())
-    .addOption(impliedPrefixOption())
     .addOption(keyBase64Option("PREFIX"))
     .addOption(keyHexOption("PREFIX"))
     .addHelpText("after", PRINT_EPILOGUE)

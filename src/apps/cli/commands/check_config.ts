@@ -5,7 +5,6 @@ import { readPolicyFiles } from "../../../model/access/mod.ts";
 import { checkStore, recipientsProblem } from "../../../storage/backup/mod.ts";
 import { type CertificateExpiry, CommandError, orThrow } from "../../../base/mod.ts";
 import {
-  CLIENT_THREADS_WARNING,
   clientFacingHostNames,
   type Config,
   type LoadedConfig,
@@ -62,7 +61,6 @@ export function checkConfigCommand(context: Context) {
         ? await checkNode(context, selectNodeConfig(context, loaded, options))
         : { text: "", warnings: [] };
       const warnings = [...loaded.warnings, ...node.warnings];
-      if (loaded.config.http.clientThreads) warnings.push(CLIENT_THREADS_WARNING);
       for (const warning of warnings) warn(context, warning);
       const { length } = loaded.config.nodes;
       const count = length === 1 ? "1 node" : `${length} nodes`;

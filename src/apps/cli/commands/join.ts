@@ -64,7 +64,6 @@ export function joinCommand(context: Context) {
     .addOption(locationOption("--listen", "the address and the ports of this node"))
     .addOption(workingDirectoryOption())
     .option("--learner", "serve clients, but vote only in place of a failed voter")
-    .option("--spare", "the same as --learner")
     .option("--no-serve", "end after joining, so that a service manager can start the node")
     .option("-c, --config-file <path>", "use this configuration, which has a [[node]] for the name")
     .addOption(seedOption())

@@ -133,7 +133,6 @@ function listCommand(context: Context) {
 
 function inviteCommand(context: Context) {
   return changeCommand("invite")
-    .alias("add")
     .summary("let new nodes join")
     .description("Prints the command with which new nodes join the cluster.")
     .argument("[name]", "the name of the new node")

@@ -11,7 +11,7 @@ import {
   keyHexOption,
   parsePrefix,
 } from "../io/key_argument.ts";
-import { clientCommand, impliedPrefixOption, parseByteSize, timeoutOption } from "../io/options.ts";
+import { clientCommand, parseByteSize, timeoutOption } from "../io/options.ts";
 import { checkPrefixReach, rawPrefixOption } from "../io/prefix_reach.ts";
 import { quotaTable } from "../io/quota_table.ts";
 import { type CompletionKind, withCompletionKind } from "../io/value_kind.ts";
@@ -39,7 +39,6 @@ function commandWithPrefix(name: string, kind: CompletionKind) {
   const prefix = new Argument("<prefix>", "the keys that begin with this; * is all");
   return clientCommand(name)
     .addArgument(withCompletionKind(kind, prefix))
-    .addOption(impliedPrefixOption())
     .addOption(keyBase64Option("PREFIX"))
     .addOption(keyHexOption("PREFIX"))
     .addOption(timeoutOption());

@@ -8,13 +8,7 @@ import { LastingConnection } from "../connect/lasting.ts";
 import { runUntilSignal } from "../io/interruption.ts";
 import { keyValueJsonLine } from "../../common/mod.ts";
 import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
-import {
-  clientCommand,
-  impliedPrefixOption,
-  momentOption,
-  timeoutOption,
-  waitOption,
-} from "../io/options.ts";
+import { clientCommand, momentOption, timeoutOption, waitOption } from "../io/options.ts";
 import { noteIfPartial } from "../io/partial.ts";
 import { batchesOf, SIGKILL_GRACE_SECONDS, WatchProgramRunner } from "../../programs/mod.ts";
 import { programAppOf } from "../connect/program_app.ts";
@@ -53,7 +47,6 @@ export function watchCommand(context: Context) {
     .usage("[options] [prefix] [-- command...]")
     .addArgument(prefixArgument())
     .allowExcessArguments()
-    .addOption(impliedPrefixOption())
     .option("--initial", "begin with the existing items")
     .addOption(
       momentOption(

@@ -224,11 +224,6 @@ export function consistencyOption() {
     .choices(["linearizable", "stale"] as const).default("linearizable" as const);
 }
 
-/** Accepted for the sake of habit by commands whose argument is a prefix in any case. */
-export function impliedPrefixOption() {
-  return new Option("--prefix", "has no effect, because the argument is always a prefix");
-}
-
 type Zoned = { timeZone(): string | undefined };
 
 /** An option for a revision, a time or an age. */

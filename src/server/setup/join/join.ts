@@ -52,7 +52,6 @@ type Joining = JoinOptions & {
   readonly directory: JoinDirectory;
   readonly configFile?: string | undefined;
   readonly learner?: true | undefined;
-  readonly spare?: true | undefined;
 };
 
 type Joined = { readonly start: NodeStartFlags; readonly config: Config };
@@ -147,7 +146,7 @@ async function apply(
     listen: listenAddresses(config).peers,
     seeds: config.cluster.seeds ?? [],
     version: context.version,
-    isSpare: joining.learner ?? joining.spare ?? false,
+    isSpare: joining.learner ?? false,
     storage: config.storage,
     timeoutMs,
     ...hasKeys(invitation) && {

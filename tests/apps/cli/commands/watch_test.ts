@@ -35,10 +35,10 @@ Deno.test("watch prints a line for each change, with control characters escaped"
   assert.equal(calls[0]?.url, "http://localhost:380/v1/storage/watch?prefix64=YS8&initial=true");
 });
 
-Deno.test("watch takes --prefix, and clips no value that goes into a file", async () => {
+Deno.test("watch clips no value that goes into a file", async () => {
   const value = "x".repeat(200);
   const event = put("a", 3).replace(btoa("v3"), btoa(value)).replace('"v3"', `"${value}"`);
-  const { stdout, calls } = await watched(["--prefix", "a"], "reset", [event, mark("reset", 9)]);
+  const { stdout, calls } = await watched(["a"], "reset", [event, mark("reset", 9)]);
   assert.equal(stdout, `3 put a ${value}\n9 reset\n`);
   assert.match(calls[0]?.url ?? "", /prefix64=YQ/);
 });

@@ -61,8 +61,7 @@ export function devCommand(context: Context) {
       .addHelpText("after", `\nExample:\n  keva dev ${name} ${example}`.trimEnd());
   subcommand("add", "let a new node join", "--learner")
     .option("--learner", "it does not vote")
-    .option("--spare", "the same as --learner")
-    .action(({ learner, spare }) => give({ kind: "add", isSpare: learner ?? spare ?? false }));
+    .action(({ learner }) => give({ kind: "add", isSpare: learner ?? false }));
   for (const [kind, summary] of NODE_REQUESTS) {
     subcommand(kind, summary, "host2")
       .addArgument(withCompletionKind("devNode", new Argument("<node>", "its name")))
