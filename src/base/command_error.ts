@@ -13,8 +13,11 @@ export const EXIT_USAGE = 2;
 /** Ends the command. The message is one sentence, or one line per problem. */
 export class CommandError extends Error {
   override readonly name = "CommandError";
-  constructor(message: string, readonly exitCode = EXIT_FAILED) {
+  readonly exitCode: number;
+
+  constructor(message: string, exitCode = EXIT_FAILED) {
     super(message);
+    this.exitCode = exitCode;
   }
 }
 

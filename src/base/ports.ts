@@ -116,13 +116,14 @@ export type DiskErrorCode = "missing" | "exists" | "full" | "denied" | "busy" | 
 /** What a Disk call throws. `full` means no byte more could be stored (ENOSPC, EDQUOT). */
 export class DiskError extends Error {
   override readonly name = "DiskError";
-  constructor(
-    readonly code: DiskErrorCode,
-    readonly path: string,
-    readonly operation: string,
-    readonly reason: string,
-  ) {
+  readonly code: DiskErrorCode;
+  readonly path: string;
+  readonly operation: string;
+  readonly reason: string;
+
+  constructor(code: DiskErrorCode, path: string, operation: string, reason: string) {
     super(`${operation} ${path}: ${reason}`);
+    [this.code, this.path, this.operation, this.reason] = [code, path, operation, reason];
   }
 }
 
@@ -274,11 +275,12 @@ export type Address = { readonly host: string; readonly port: number };
 /** The error of all Network calls. Only `listen` uses the code `inUse`. */
 export class NetworkError extends Error {
   override readonly name = "NetworkError";
-  constructor(
-    readonly code: "refused" | "timeout" | "reset" | "inUse" | "denied" | "unreachable" | "other",
-    readonly reason: string,
-  ) {
+  readonly code: "refused" | "timeout" | "reset" | "inUse" | "denied" | "unreachable" | "other";
+  readonly reason: string;
+
+  constructor(code: NetworkError["code"], reason: string) {
     super(reason);
+    [this.code, this.reason] = [code, reason];
   }
 }
 

@@ -7,12 +7,21 @@ export type Both<T> = Readonly<Record<Side, T>>;
 
 /** A revision, which has another number in each store. */
 export class Revision {
-  constructor(readonly numbers: Both<bigint>) {}
+  readonly numbers: Both<bigint>;
+
+  constructor(numbers: Both<bigint>) {
+    this.numbers = numbers;
+  }
 }
 
 /** A value of an enumeration. */
 export class Choice {
-  constructor(readonly number: number, readonly name: string) {}
+  readonly number: number;
+  readonly name: string;
+
+  constructor(number: number, name: string) {
+    [this.number, this.name] = [number, name];
+  }
 }
 
 type Value = boolean | string | bigint | Buffer | Revision | Choice | Request | readonly Value[];
