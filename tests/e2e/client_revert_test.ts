@@ -7,9 +7,10 @@ import { clusterTest } from "./support/cluster.ts";
 
 const OPTIONS = { nodes: 1, settings: "[storage]\nhistory_bytes = 2000000\n" };
 
+/** Writes more keys than a node reverts at once. */
 async function fill(client: KevaClient, prefix: string, bytes: number): Promise<number> {
   const value = "v".repeat(bytes);
-  for (let part = 0; part < 11; part++) {
+  for (let part = 0; part < 55; part++) {
     const then = Array.from(
       { length: 100 },
       (_, at) => ({ op: "put", key: `${prefix}${part}/${at}`, value } as const),
@@ -28,7 +29,7 @@ clusterTest("a revert in parts keeps its source", OPTIONS, async ({ cluster }) =
   const { endpoint } = cluster.node("n1");
   const client = new KevaClient({ endpoints: [endpoint], timeoutMs: 60_000 });
   const since = await fill(client, "a/", 4);
-  await fill(client, "a/", 5_000);
+  await fill(client, "a/", 1_000);
   const url = `http://${endpoint}/v1/history/revert?prefix=a/&since=${since}&in_parts=true`;
   assert.match(await (await fetch(url, { method: "POST" })).text(), /would push the values/);
   await withLimits(
@@ -39,12 +40,12 @@ clusterTest("a revert in parts keeps its source", OPTIONS, async ({ cluster }) =
         message: /take more than/,
       }),
   );
-  assert.equal((await client.revert({ prefix: "a/", since, inParts: true })).reverted, 1_100);
+  assert.equal((await client.revert({ prefix: "a/", since, inParts: true })).reverted, 5_500);
   assert.deepEqual(await sizesOf(client, "a/"), [4]);
 
   // The node looks like an older one, and two keys change during the revert.
   const good = await client.revision();
-  await fill(client, "a/", 5_000);
+  await fill(client, "a/", 1_000);
   let parts = 0;
   const disturbed = new KevaClient({
     endpoints: [endpoint],
@@ -76,8 +77,8 @@ clusterTest(
     const since = await fill(client, "q/in/a/", 1_000);
     await client.txn({ then: [{ op: "delete-range", prefix: "q/" }] });
     await fill(client, "q/in/b/", 999);
-    await client.setQuota("q/in/", 1_900_000);
-    assert.equal((await client.revert({ prefix: "q/", since, inParts: true })).reverted, 3_300);
+    await client.setQuota("q/in/", 9_500_000);
+    assert.equal((await client.revert({ prefix: "q/", since, inParts: true })).reverted, 16_500);
     assert.deepEqual(await sizesOf(client, "q/"), [1_000]);
     await client.close();
   },
@@ -97,7 +98,7 @@ clusterTest(
     await fill(client, "q/a/", 9);
     const until = await fill(client, "q/b/", 9);
     await fill(client, "q/b/", 1_000);
-    await client.setQuota("q/", 1_500_000);
+    await client.setQuota("q/", 7_500_000);
     await client.revert({ prefix: "q/", since, until, conflicts: "overwrite", inParts: true });
     assert.deepEqual(await sizesOf(client, "q/"), [1_000, 10]);
   },
