@@ -201,7 +201,7 @@ for (const name of scripts) {
  * Tested in server_test.ts, key_ring_test.ts and policies_test.ts, because they need several
  * connections, keys of nodes, or Casbin. Only etcd's API can give `itemMissing`, and `leaseLimit`
  * needs thousands of items, as in client/leases_test.ts. Those of the authority are in
- * service/authority_test.ts and server/cluster_tls_test.ts, and the quota is in quota_test.ts.
+ * service/auth/authority_test.ts and server/cluster_tls_test.ts, and the quota is in quota_test.ts.
  */
 const ELSEWHERE: ErrorCode[] = [
   "clockRefused",

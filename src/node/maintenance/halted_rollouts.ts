@@ -1,6 +1,6 @@
 /**
  * Finds the rollouts of `keva run --one-at-a-time` that are halted, for the doctor, whose caller
- * may read no keys. Their folders have any names (`cli/programs/restart_group.ts`), so the leader
+ * may read no keys. Their folders have any names (`apps/programs/restart_group.ts`), so the leader
  * slowly goes through all keys while they change.
  */
 

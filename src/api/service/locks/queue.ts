@@ -1,6 +1,6 @@
 /**
- * The queue of a lock, which is that of etcd's clients and of `client/lock.ts`: each contender stores
- * `NAME/LEASE` with its lease, and the key that was created first holds the lock.
+ * The queue of a lock, which is that of etcd's clients and of `client/helpers/lock.ts`: each
+ * contender stores `NAME/LEASE` with its lease, and the key that was created first holds the lock.
  */
 
 import { concat, err, ok, utf8 } from "../../../base/mod.ts";
