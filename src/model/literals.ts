@@ -15,14 +15,15 @@ const PATTERNS = {
     boolean: /^(true|True|TRUE|false|False|FALSE)$/,
     notFinite: /^([+-]?\.(inf|Inf|INF)|\.(nan|NaN|NAN))$/,
     time:
-      /^\d{4}-\d\d?-\d\d?(([Tt]|[ \t]+)\d\d?:\d\d?:\d\d?(\.\d+)?([ \t]*(Z|[+-]\d\d?(:\d\d)?))?)?$/,
+      /^\d{4}-\d\d?-\d\d?(([Tt]|[ \t]+)\d\d?:\d\d?:\d\d?(\.\d+)?([ \t]*(Z|[+-]([01]?\d|2[0-3])(:\d\d)?))?)?$/,
     number:
       /^[+-]?(0x_*[\da-fA-F][\da-fA-F_]*|0o[0-7]+|0b_*[01][01_]*|(\d[\d_]*(\.[\d_]*)?|\.\d[\d_]*)([eE][+-]?\d+)?)$/,
   },
   toml: {
     boolean: /^(true|false)$/,
     notFinite: /^[+-]?(inf|nan)$/,
-    time: /^(\d{4}-\d\d-\d\d|(\d{4}-\d\d-\d\d[T ])?\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)?)$/i,
+    time:
+      /^(\d{4}-\d\d-\d\d([T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)?)?|\d\d:\d\d(:\d\d(\.\d+)?)?)$/i,
     number:
       /^(0x[\da-fA-F](_?[\da-fA-F])*|0o[0-7](_?[0-7])*|0b[01](_?[01])*|[+-]?(0|[1-9](_?\d)*)(\.\d(_?\d)*)?([eE][+-]?\d(_?\d)*)?)$/,
   },

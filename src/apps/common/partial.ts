@@ -10,7 +10,7 @@ export function failIfPartial(prefix: Uint8Array, next?: string): () => never {
   };
 }
 
-/** Like {@link failIfPartial}, for a command with {@link partialOption}. */
+/** Like {@link failIfPartial}, for a command with `--partial`. */
 export function failUnlessAccepted(
   prefix: Uint8Array,
   { partial }: { readonly partial?: true | undefined },

@@ -26,9 +26,9 @@ export function dotnetId(name: string): string {
 }
 
 /** Numbers keep their digits. For null, an empty variable comes closest. */
-function asText(_: string, value: unknown, app?: { source?: string }): unknown {
+function asText(_: string, value: unknown, context?: { source?: string }): unknown {
   if (value === null) return "";
-  return typeof value === "string" || typeof value === "object" ? value : app?.source;
+  return typeof value === "string" || typeof value === "object" ? value : context?.source;
 }
 
 /** Dots and hyphens stay, as in Logging__LogLevel__Microsoft.AspNetCore. */

@@ -35,7 +35,7 @@ export async function clashesOf(
     clashes.push(
       `${printedKey(key)} and the new ${
         printedKey(other)
-      } ${what}; delete the former, as --prune does`,
+      } ${what}; delete the former, or with --prune all keys that the file lacks`,
     );
   for (const { key } of stored.filter(({ key }) => !inSource.has(nameOf(key)))) {
     const same = variables.get(variableName(nameOf(key)));

@@ -20,7 +20,7 @@ export { readJsonValues } from "./json_values.ts";
 export { readLines } from "./lines.ts";
 export { Losses } from "./losses.ts";
 export { cannotWrite, type ExportWriter, openExportWriter } from "./output.ts";
-export { separatorOption, variableName } from "./variable_name.ts";
+export { variableName } from "./variable_name.ts";
 export { variableValue } from "./variable_value.ts";
 
 /** The parsers are large, so they are loaded only for configuration files. */

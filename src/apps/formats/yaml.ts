@@ -63,14 +63,16 @@ const DOUBTFUL = /^(yes|no|on|off|[+-]?0(?!0*[0-7]$)[\d_]+|\d+e\d+|[+-]?\.(inf|n
 /** A symbol or a template, neither of which is a string to Ruby. */
 const RUBY = /^:[a-z_]|<%/i;
 const DOUBTFUL_VALUE =
-  "has a value such as no, 010, 1e3, .inf, :name or <%= %>, on which programs disagree; " +
-  "write true, false or a plain number, or put it in quotes";
+  "has a value such as no, 010, 1e3, 2030-04-31, .inf, :name or <%= %>, on which programs " +
+  "disagree; write true, false, a plain number or a real date, or put it in quotes";
 
 /** The members of a mapping are checked where that is read. */
 function hasDoubtful(tree: Tree): boolean {
   if (tree.kind === "list") return tree.items.some(hasDoubtful);
   if (tree.kind === "string") return tree.isBare === true && RUBY.test(tree.text);
-  return tree.kind === "literal" && DOUBTFUL.test(tree.text);
+  if (tree.kind !== "literal") return false;
+  const isNoDay = /^\d{4}-/.test(tree.text) && literalOf(tree.text, "yaml")?.kind === "unclear";
+  return isNoDay || DOUBTFUL.test(tree.text);
 }
 
 /** Undefined if the text has no content. */

@@ -125,9 +125,9 @@ export class Transport {
    * last chance to ask it for the other members.
    */
   onNodeFailed = (): void => {};
-  readonly streams = new Set<Stream>();
+  readonly streams: Set<Stream> = new Set();
   /** The watches of keys, also those that have no connection at present. */
-  readonly watches = new Set<{ readonly prefix: Uint8Array; reset(): void }>();
+  readonly watches: Set<{ readonly prefix: Uint8Array; reset(): void }> = new Set();
   readonly cluster: OwnCluster;
   readonly #nodes: EndpointSelector;
   readonly #credentials: CredentialStore;

@@ -13,7 +13,6 @@ import {
   formatOfFile,
   type ItemSink,
   openSink,
-  separatorOption,
   type SinkOptions,
 } from "../../formats/mod.ts";
 import {
@@ -21,6 +20,7 @@ import {
   formatOption,
   lossyOption,
   numberedListsOption,
+  separatorOption,
 } from "../io/format_options.ts";
 import { ProgressCounter } from "../io/counter.ts";
 import { failIfPartial, failUnlessAccepted, itemCountText } from "../../common/mod.ts";

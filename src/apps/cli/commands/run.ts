@@ -6,7 +6,7 @@ import { asFolder } from "../../../model/mod.ts";
 import { LastingConnection } from "../connect/lasting.ts";
 import type { Context } from "../context.ts";
 import { QuietExit } from "../../common/mod.ts";
-import { separatorOption } from "../../formats/mod.ts";
+import { separatorOption } from "../io/format_options.ts";
 import { parseKey, parsePrefix } from "../io/key_argument.ts";
 import {
   clientCommand,

@@ -1,4 +1,4 @@
-/** The flags that choose and adjust the format of `keva import` and `keva export`. */
+/** The flags that choose and adjust how settings are read and written. */
 
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { usageError } from "../../../base/mod.ts";
@@ -26,4 +26,17 @@ export function checkNumberedLists(
 
 export function lossyOption() {
   return new Option("--lossy", "go on although a value would change its meaning, and say which");
+}
+
+export function separatorOption() {
+  return new Option(
+    "--separator <text>",
+    "what a slash becomes in the name of a variable, such as __ (default: _)",
+  ).argParser((text) => {
+    // Shells drop variables with other characters in their names.
+    if (/^\w+$/.test(text)) return text;
+    throw new InvalidArgumentError(
+      "It must consist of underscores, letters or digits, as __ does.",
+    );
+  });
 }

@@ -10,14 +10,18 @@ export function programFailureOf(error: unknown, name: string, path?: string): P
   if (!(error instanceof Deno.errors.NotFound) || isDirectoryDeleted()) {
     return { isMissing: false, reason: reasonOf(error) };
   }
-  return { isMissing: isMissing(name, path) ?? true, reason: NO_INTERPRETER };
+  return isMissing(name, path) === false
+    ? { isMissing: false, reason: NO_INTERPRETER }
+    : { isMissing: true, reason: reasonOf(error) };
 }
 
 /** Whether the program does not exist. Undefined if that is unknown, as on Windows. */
 export function isMissing(name: string, path: string | undefined): boolean | undefined {
-  if (Deno.build.os === "windows" || path === undefined) return undefined;
-  const files = name.includes("/") ? [name] : path.split(":").map((one) => `${one || "."}/${name}`);
-  return files.every((file) => {
+  if (Deno.build.os === "windows") return undefined;
+  const files = name.includes("/")
+    ? [name]
+    : path?.split(":").map((one) => `${one || "."}/${name}`);
+  return files?.every((file) => {
     try {
       Deno.statSync(file);
       return false;

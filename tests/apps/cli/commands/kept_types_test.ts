@@ -76,6 +76,9 @@ test("a date stays a date, and no export has a day that does not exist", async (
   await t.keva("import --prefix p --format toml", { stdin: "a = 2027-03-31" });
   const exported = async () => parseToml((await t.keva("export p --format toml")).stdout)["a"];
   assert.match((await t.keva("put p/a 2027-02-29")).stderr, /holds a date or time/);
+  assert.match((await t.keva("put p/a 08:00:00Z")).stderr, /holds a date or time/);
+  const typo = await t.keva("import --prefix p --format yaml", { stdin: "a: 2027-04-31" });
+  assert.match(typo.stderr, /line 1.*a real date/);
   await t.keva("put p/a 2028-02-29");
   assert.equal(Number(await exported()), Date.parse("2028-02-29"));
   await t.keva("put p/a 2027-04-31 --content-type application/toml");
