@@ -342,7 +342,7 @@ for (
       process.text.match(/(start|stopped) \d|forced|killed/g),
       ["start 1", "stopped 1", "start 2", "stopped 2"],
     );
-    assert.equal(/sending SIGTERM to node .* raise --grace/.test(process.text), grace === "4");
+    assert.equal(/sending SIGTERM to node.* raise --grace/.test(process.text), grace === "4");
   });
 }
 

@@ -17,6 +17,16 @@ etcdTest("a watch announces no close, and sends whole chunks", {
   assert.equal(client.take().slice(-4), "}\n\r\n");
 });
 
+// Some clients parse each chunk by itself.
+etcdTest("messages that are ready together get a chunk each", {}, async (etcd, harness) => {
+  const { header } = await etcd.call("KV/Put", { key: bytes("a"), value: bytes("1") });
+  const client = await harness.connect();
+  const create_request = { key: btoa("a"), start_revision: String(header.revision) };
+  const parts = (await client.exchange(post("watch", { create_request }))).split("\r\n");
+  const chunks = parts.filter((part) => part.startsWith("{"));
+  assert.deepEqual(chunks.map((chunk) => JSON.parse(chunk).result.events?.length), [undefined, 1]);
+});
+
 etcdTest("a connection goes on after it has waited for a lock", {}, async (etcd, harness) => {
   const [client, hasty] = [await harness.connect(), await harness.connect()];
   const { key } = await etcd.call("Lock/Lock", { name: bytes("a") });

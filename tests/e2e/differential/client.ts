@@ -3,6 +3,7 @@
 import { Buffer } from "node:buffer";
 import { writeFileSync } from "node:fs";
 import { Agent, type IncomingMessage, request } from "node:http";
+import { fileURLToPath } from "node:url";
 import { Client as Channel, credentials, type ServiceDefinition } from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
 import type { Message } from "./message.ts";
@@ -78,7 +79,10 @@ for (const [file, text] of Object.entries(MORE_SERVICES)) {
   writeFileSync(file, `syntax = "proto3"; package ${file.split(".")[0]}; ${text}`);
 }
 
-const SERVICES = loadSync(["node_modules/etcd3/proto/rpc.proto", ...Object.keys(MORE_SERVICES)], {
+const SERVICES = loadSync([
+  fileURLToPath(import.meta.resolve("etcd3/proto/rpc.proto")),
+  ...Object.keys(MORE_SERVICES),
+], {
   keepCase: true,
   longs: String,
   bytes: String,
@@ -141,12 +145,9 @@ export class Client {
     const response = await this.#post("Watch", text);
     let line = "";
     response.on("data", (bytes: Buffer) => {
-      const chunk = bytes.toString();
-      // Some clients parse each chunk by itself.
-      if (chunk.trim().includes("\n")) return take({ end: "one chunk has several messages" });
-      if (!(line += chunk).endsWith("\n")) return;
-      take(this.#received(JSON.parse(line).result ?? { end: line }));
-      line = "";
+      const lines = (line + bytes.toString()).split("\n");
+      line = lines.pop() as string;
+      for (const one of lines) take(this.#received(JSON.parse(one).result ?? { end: one }));
     });
     response.on("error", () => {}); // Closing causes one. Otherwise the missing events are noticed.
     return { close: () => response.destroy() };
