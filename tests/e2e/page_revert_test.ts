@@ -17,7 +17,9 @@ async function start(cluster: Cluster) {
   const node = cluster.node("n1");
   const client = new KevaClient({ endpoints: [node.endpoint], timeoutMs: 60_000 });
   const put = async (keys: readonly string[], value: string | Uint8Array) => {
-    await Promise.all(keys.map((key) => client.put(key, value)));
+    for (let at = 0; at < keys.length; at += 200) {
+      await Promise.all(keys.slice(at, at + 200).map((key) => client.put(key, value)));
+    }
     return await client.revision();
   };
   const items = async (prefix: string) =>
@@ -82,29 +84,29 @@ clusterTest(
   OPTIONS,
   async ({ cluster }) => {
     const { node, client, put, items } = await start(cluster);
-    const keys = Array.from({ length: 600 }, (_, at) => `k${at}`);
+    const keys = Array.from({ length: 5_100 }, (_, at) => `k${at}`);
     const good = await put(keys, "good");
     await put(keys, "bad");
     await using browser = await openBrowser(`${cluster.directory}/profile`);
     const visit = await Visit.open(browser, node, "#/keys");
     await visit.button("Revert…").click();
     await preview(visit, good);
-    await visit.sees("and 400 more");
+    await visit.sees("and 4,900 more");
     const seen = Promise.withResolvers<void>();
     let parts = 0;
     await visit.page.route(TXN, async (route) => {
       if (++parts === 2) await seen.promise;
       await route.continue();
     });
-    await visit.button("Revert 600 keys in parts").click();
+    await visit.button("Revert 5,100 keys in parts").click();
     await visit.sees("64 done");
     await visit.check("revert-parts");
     await put(["between"], "others");
     seen.resolve();
-    await visit.sees("Reverted 600 keys");
+    await visit.sees("Reverted 5,100 keys");
     assert.doesNotMatch(await items(""), /bad/);
     await visit.button("Undo this revert…").click();
-    await visit.sees("600 keys will go back");
+    await visit.sees("5,100 keys will go back");
 
     const long = await put(keys.slice(0, 10), new Uint8Array(1_000_000));
     await put(keys.slice(0, 10), "bad");
@@ -161,15 +163,15 @@ clusterTest("web UI: a short history is shown, and each version is restored", {
   await visit.button("Restore by deleting").click();
   await until("the key is gone", async () => await items("key") === "");
 
-  const many = Array.from({ length: 600 }, (_, at) => `many/${at}`);
+  const many = Array.from({ length: 5_100 }, (_, at) => `many/${at}`);
   const good = await put(many, "good");
-  await put(many, new Uint8Array(5_000));
+  await put(many, new Uint8Array(600));
   await visit.go("#/keys?prefix=many/");
   await visit.button("Revert…").click();
   await preview(visit, good);
-  await visit.button("Revert 600 keys in parts").click();
-  await visit.sees("Reverted 600 keys");
-  assert.equal((await items("many/")).match(/=good/g)?.length, 600);
+  await visit.button("Revert 5,100 keys in parts").click();
+  await visit.sees("Reverted 5,100 keys");
+  assert.equal((await items("many/")).match(/=good/g)?.length, 5_100);
   await visit.close();
   await client.close();
 });
