@@ -50,7 +50,10 @@ export class KevaStore implements Store {
       (_, at) => `KEY_${at}=${`${at}`.repeat(200)}\n`,
     );
     this.site.write("old.env", items.join(""));
-    await this.#provide("old items", `keva import --prefix old/ --file ${SHARED}/old.env`);
+    await this.#provide(
+      "old items",
+      `keva import --prefix old/ --file ${SHARED}/old.env --in-parts`,
+    );
     this.#oldItems = await this.#run("keva list old/ --values | sha256sum");
     await this.#onAll(`kill $(cat /run/keva.pid); until [ -e /run/keva.code ]; do sleep 0.1; done`);
     await this.#onAll(`rm ${DROP_INS}/past.conf; systemctl daemon-reload; systemctl start keva`);
