@@ -11,7 +11,7 @@ import { Losses } from "../../../src/apps/formats/losses.ts";
 import { need, testWith } from "../../support/needs.ts";
 import { fc } from "../../support/property.ts";
 import { world } from "../cli/fake_context.ts";
-import { appOf } from "../../../src/apps/cli/io/messages.ts";
+import { appOf } from "../../../src/apps/cli/io/app.ts";
 
 type TextFormat = "env" | "docker" | "json" | "yaml" | "toml";
 const TREE_FORMATS = ["json", "yaml", "toml"] as const;

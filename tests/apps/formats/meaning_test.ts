@@ -10,7 +10,7 @@ import { variableValue } from "../../../src/apps/formats/variable_value.ts";
 import { program, testWith } from "../../support/needs.ts";
 import { fc } from "../../support/property.ts";
 import { world } from "../cli/fake_context.ts";
-import { appOf } from "../../../src/apps/cli/io/messages.ts";
+import { appOf } from "../../../src/apps/cli/io/app.ts";
 
 const FORMATS = ["json", "yaml", "toml", "env"] as const;
 type Format = typeof FORMATS[number];

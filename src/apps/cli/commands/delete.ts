@@ -25,7 +25,7 @@ import {
   timeoutOption,
 } from "../io/options.ts";
 import { checkPrefixReach, isFolder, rawPrefixOption } from "../io/prefix_reach.ts";
-import { appOf } from "../io/messages.ts";
+import { appOf } from "../io/app.ts";
 
 const EPILOGUE = `
 Deleting a key that does not exist succeeds. With --prefix, all items are removed in one

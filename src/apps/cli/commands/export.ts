@@ -26,7 +26,8 @@ import { ProgressCounter } from "../io/counter.ts";
 import { failIfPartial, failUnlessAccepted, itemCountText } from "../../common/mod.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { keyBase64Option, keyHexOption, parsePrefix } from "../io/key_argument.ts";
-import { appOf, warn } from "../io/messages.ts";
+import { warn } from "../io/messages.ts";
+import { appOf } from "../io/app.ts";
 import {
   clientCommand,
   consistencyOption,

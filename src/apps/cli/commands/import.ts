@@ -68,7 +68,8 @@ import {
   undoScopeOf,
 } from "../../revert/mod.ts";
 import { parsePrefix } from "../io/key_argument.ts";
-import { appOf, printNotice, warn } from "../io/messages.ts";
+import { printNotice, warn } from "../io/messages.ts";
+import { appOf } from "../io/app.ts";
 import {
   clientCommand,
   previewValuesOption,

@@ -28,7 +28,7 @@ import { ageIdentityOption, clusterIdOption } from "../io/backup_options.ts";
 import { withScratch } from "../../backups/mod.ts";
 import { HeldRevert } from "../../../client/mod.ts";
 import { revertFromBackup, revertFromHistory } from "../history/reverting.ts";
-import { appOf } from "../io/messages.ts";
+import { appOf } from "../io/app.ts";
 import { backupAppOf } from "../connect/backup_app.ts";
 
 const EPILOGUE = `

@@ -133,7 +133,8 @@ export function runCommand(context: Context) {
         throw cannotRunError(command, { isMissing: true, reason: "" });
       }
       const connection = await LastingConnection.open(context, { ...options, trustsValues: true });
-      const [{ client }, app] = [connection, programAppOf(context, options)];
+      const { client } = connection;
+      const app = programAppOf(context, options);
       const allow = options.allow.flatMap((names) => names.split(","));
       const [ttlMs, graceMs] = [options.ttl * 1000, options.grace * 1000];
       const group = folder

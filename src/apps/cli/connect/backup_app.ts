@@ -5,7 +5,7 @@ import type { BackupLocation } from "../../../model/mod.ts";
 import type { BackupConfig } from "../../../server/config/mod.ts";
 import type { Context } from "../context.ts";
 import type { BackupApp } from "../../backups/mod.ts";
-import { appOf } from "../io/messages.ts";
+import { appOf } from "../io/app.ts";
 import { openInput } from "../io/input.ts";
 import { ProgressCounter } from "../io/counter.ts";
 import { runInterruptibly } from "../io/interruption.ts";

@@ -2,7 +2,7 @@
 
 import type { ProgramApp } from "../../programs/mod.ts";
 import type { Context } from "../context.ts";
-import { appOf } from "../io/messages.ts";
+import { appOf } from "../io/app.ts";
 import { type InheritedFlags, variableWithFlags } from "./inherited_flags.ts";
 
 export function programAppOf(context: Context, flags: InheritedFlags): ProgramApp {

@@ -6,7 +6,7 @@ import type { Context } from "../context.ts";
 import { formatItem, openExportWriter } from "../../formats/mod.ts";
 import { type ConnectionFlags, connectionWords } from "../io/connection_flags.ts";
 import type { UndoPlan } from "../../revert/mod.ts";
-import { appOf } from "../io/messages.ts";
+import { appOf } from "../io/app.ts";
 
 /** The cluster may be what has failed, and an interrupted command has only seconds. */
 const TIMEOUT_MS = 2_000;

@@ -15,7 +15,8 @@ import type { Context } from "../context.ts";
 import { describeError, failIfPartial } from "../../common/mod.ts";
 import { ProgressCounter } from "../io/counter.ts";
 import { runInterruptibly } from "../io/interruption.ts";
-import { appOf, printNotice } from "../io/messages.ts";
+import { printNotice } from "../io/messages.ts";
+import { appOf } from "../io/app.ts";
 import {
   type BackupComparison,
   checkUndoFits,

@@ -2,16 +2,6 @@
 
 import { printableText } from "../../../base/mod.ts";
 import type { Context } from "../context.ts";
-import type { App } from "../../common/mod.ts";
-
-export function appOf(context: Context): App {
-  return {
-    ports: context.ports,
-    notice: (text) => printNotice(context, text),
-    warn: (text) => warn(context, text),
-    onSignal: (name, run) => context.onSignal(name, run),
-  };
-}
 
 export function printNotice({ stderr }: Context, text: string): void {
   stderr.write(`keva: ${printableText(text)}\n`);

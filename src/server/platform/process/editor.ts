@@ -1,7 +1,7 @@
 /** Opens a file in the user's editor. */
 
 import { err, ok, type RunEditor } from "../../../base/mod.ts";
-import { programFailureOf } from "./program_failure.ts";
+import { reasonOf } from "./program_failure.ts";
 import { envBeforeLauncher } from "./launcher.ts";
 
 /** Returns a function that runs the editor. It gets the environment as it is at this call. */
@@ -28,7 +28,7 @@ export function editorRunner(): RunEditor {
       );
     } catch (error) {
       return err(
-        `the editor ${editor} cannot run: ${programFailureOf(error, shell as string).reason}`,
+        `the editor ${editor} cannot run: ${reasonOf(error)}`,
       );
     }
   };

@@ -10,7 +10,7 @@ import type { Supervisor } from "../../../../src/apps/programs/supervisor.ts";
 import type { KevaClient, WatchEvent } from "../../../../src/client/mod.ts";
 import { VirtualClock } from "../../../support/virtual_clock.ts";
 import { world } from "../fake_context.ts";
-import { appOf } from "../../../../src/apps/cli/io/messages.ts";
+import { appOf } from "../../../../src/apps/cli/io/app.ts";
 
 /** The value of the second start. `later` gives the stored value by the time since the stop. */
 async function restartedWith(later: (ms: number) => string): Promise<string | undefined> {
