@@ -1,6 +1,6 @@
 /**
- * Defines `Symbol.asyncDispose` as Node does, where it is missing: in some browsers.
- * What TypeScript makes of `await using` needs it. This must run before our classes.
+ * Defines `Symbol.asyncDispose` in browsers that lack it, because the code that TypeScript makes of
+ * `await using` needs it. This must run before our classes.
  */
 
 if (Symbol.asyncDispose === undefined) {

@@ -287,7 +287,8 @@ export async function buildCommandLineParser(context: Context, name = "help"): P
   const program = new Command("keva")
     .description("A distributed key-value store: linearizable, durable, one binary.")
     .version(context.version, "-V, --version", "print the version")
-    .enablePositionalOptions() // Or a value such as -Vq8x would print the version, and succeed.
+    // Otherwise -V counts after a command too, so a value such as -Vq8x would print the version.
+    .enablePositionalOptions()
     .usage("COMMAND [options]")
     .addHelpText("after", EPILOGUE)
     .hook("preAction", (_, command) => inheritFlags(context, command));

@@ -11,7 +11,7 @@ export type App = {
   onSignal(name: SignalName, run: () => void): () => void;
 };
 
-/** How far long work has come. */
+/** The progress of a long task. */
 export interface Progress {
   readonly items: number;
   readonly bytes: number;

@@ -115,7 +115,7 @@ function checkBareWord(stored: TypedBytes, item: SourceItem): void {
   if (kind && kind !== "null" && kind !== "string") throw mismatch(item, kind, "put it in quotes");
 }
 
-/** A file that overrides some settings must not delete others, as it would within one value. */
+/** A mapping in one key is replaced as a whole, so a file with only some members would lose the rest. */
 function checkMembersKept(stored: TypedBytes, item: SourceItem): void {
   const member = droppedMember([stored, item]);
   if (member === undefined) return;

@@ -23,7 +23,7 @@ export type ItemSink = Omit<ExportWriter, "write"> & {
 };
 
 export type SinkOptions = Omit<WriteOptions, "lose"> & {
-  /** A path, or what is open already. */
+  /** A path, or an open writer such as standard output. */
   readonly target: string | ExportWriter;
   readonly format: Format;
   readonly isFormatDefault: boolean;

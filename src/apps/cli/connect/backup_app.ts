@@ -29,7 +29,7 @@ export function backupAppOf(context: Context): BackupApp {
   };
 }
 
-/** Only S3 has settings, so only it reads the configuration. */
+/** Reads the configuration only for S3, because a directory has no settings. */
 export async function openBackupStore(
   context: Context,
   location: BackupLocation,

@@ -1,4 +1,4 @@
-/** What a command does if its caller may see only some keys of a prefix: say so, or fail. */
+/** The flag and the notice for a caller that may see only some keys of a prefix. */
 
 import { Option } from "@commander-js/extra-typings";
 import type { Context } from "../context.ts";
