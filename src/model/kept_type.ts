@@ -41,6 +41,11 @@ export function jsonOfStored({ value, contentType }: TypedBytes): string | undef
   return text?.ok ? typedJson(text.value, contentType) : undefined;
 }
 
+/** Whether keys under the name of this value take its place in exports and live objects. */
+export function isPlaceholder(stored: TypedBytes): boolean {
+  return /^(null|\{\s*\})$/.test(jsonOfStored(stored) ?? "");
+}
+
 /** Undefined if programs get the value as text or bytes. */
 export function kindOf(stored: TypedBytes): ValueKind | undefined {
   const json = jsonOfStored(stored);

@@ -34,11 +34,12 @@ const PATTERNS = {
   },
 };
 
-/** YAML 1.1 reads these as booleans, as octal numbers, and as numbers to the base 60. */
+/** Some parsers read these as booleans, octal numbers, numbers to the base 60, and dates. */
 const UNCLEAR_IN_YAML = [
   /^([yYnN]|[Yy]es|YES|[Nn]o|NO|[Oo]n|ON|[Oo]ff|OFF)$/,
   /^[+-]?0(?!0*[0-7]$)[\d_]+$/,
   /^[+-]?\d[\d_]*(:[0-5]?\d)+(\.[\d_]*)?$/,
+  /^\d{4}-(\d-\d\d?|\d\d-\d)$/,
 ];
 
 const KINDS = ["null", "boolean", "notFinite", "time", "number"] as const;

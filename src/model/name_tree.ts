@@ -16,13 +16,19 @@ export class NameTree<T> {
   /** The members that were added, changed or removed. The reader of the tree clears it. */
   readonly changed = new Set<string>();
   readonly #depth: number;
-  readonly #isEmptyFolder: (value: T) => boolean;
-  /** A value such as `{}` under the name of this folder, which keeps it even without members. */
+  readonly #isPlaceholder: (value: T) => boolean;
+  /** A value such as `{}` or null under the name of this folder, which stands for it while it is empty. */
   #placeholder: Leaf<T> | undefined;
 
-  constructor(isEmptyFolder: (value: T) => boolean = () => false, depth = 0) {
-    this.#isEmptyFolder = isEmptyFolder;
+  constructor(isPlaceholder: (value: T) => boolean = () => false, depth = 0) {
+    this.#isPlaceholder = isPlaceholder;
     this.#depth = depth;
+  }
+
+  /** What stands under a name: a folder with members, or a value. */
+  get(name: string): NameTree<T> | { readonly value: T } | undefined {
+    const member = this.members.get(name);
+    return member instanceof NameTree && member.members.size === 0 ? member.#placeholder : member;
   }
 
   set(name: string, value: T): void {
@@ -36,7 +42,7 @@ export class NameTree<T> {
       }
       (outer.beside ??= new Set()).add(name);
     }
-    if (this.#isEmptyFolder(value) && !name.includes("/")) return this.#setPlaceholder(name, value);
+    if (this.#isPlaceholder(value) && !name.includes("/")) return this.#setPlaceholder(name, value);
     const former = this.members.get(name);
     this.changed.add(name);
     this.members.set(name, former instanceof NameTree ? { value } : { ...former, value });
@@ -69,7 +75,7 @@ export class NameTree<T> {
   }
 
   #newFolder(): NameTree<T> {
-    return new NameTree(this.#isEmptyFolder, this.#depth + 1);
+    return new NameTree(this.#isPlaceholder, this.#depth + 1);
   }
 
   #setPlaceholder(name: string, value: T): void {

@@ -252,8 +252,23 @@ test("an update may ignore digits, and reports arguments that are likely mistake
   for (const options of [{ idempotencyKey: "a" }, { ifRevision: 0 }]) {
     await assert.rejects(keva.update("n", () => 1, options as never), { code: "parameterInvalid" });
   }
-  await keva.putJson("n", 5);
-  await assert.rejects(keva.update("n", (n) => String(Number(n) + 1)), /JSON in a string/);
+});
+
+test("an update may return its value as text, and the key keeps its type", async (keva) => {
+  const cases: [type: string, before: string, (old: never) => string, after: string][] = [
+    ["text/plain", "5", (n: number) => String(n + 1), "6"],
+    ["application/json", "5", (n: number) => String(n + 1), "6"],
+    ["application/json", "[1]", (list: number[]) => JSON.stringify([...list, 2]), "[1,2]"],
+    ["application/toml", "2027-01-02", (day: string) => day.replace("01", "03"), "2027-03-02"],
+  ];
+  for (const [contentType, before, change, after] of cases) {
+    await keva.put("a", before, { contentType });
+    await keva.update("a", change as never);
+    const item = await keva.get("a");
+    assert.deepEqual([item?.text(), item?.contentType], [after, contentType]);
+  }
+  await keva.put("switch", "1");
+  await assert.rejects(keva.update("switch", (on) => on === "1" ? "0" : "1"), /differs for them/);
 });
 
 test("a registration keeps its new value, and leaves a successor alone", async (keva) => {

@@ -1,7 +1,7 @@
 /** Finds stored keys that could not be exported, or passed to a program, beside an import's new keys. */
 
 import { printedKey } from "../../base/mod.ts";
-import { jsonOfStored } from "../../model/mod.ts";
+import { isPlaceholder, jsonOfStored } from "../../model/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import type { Difference } from "./import_changes.ts";
 import { variableName } from "./variable_name.ts";
@@ -21,6 +21,7 @@ export async function clashesOf(
   const folders = new Map(
     added.flatMap(({ key }) => foldersOf(nameOf(key)).map((one) => [one, key])),
   );
+  // A new null over stored keys would be hidden by them, although it may be meant to remove them.
   const values = new Map(
     added.filter((item) => jsonOfStored(item) !== "{}").map(({ key }) => [nameOf(key), key]),
   );
@@ -45,9 +46,8 @@ export async function clashesOf(
     }
     const inner = folders.get(nameOf(key));
     const other = inner ?? foldersOf(nameOf(key)).map((one) => values.get(one)).find(Boolean);
-    // The value {} becomes the folder of later keys.
     const item = inner && await client.get(key);
-    if (other === undefined || (item && jsonOfStored(item) === "{}")) continue;
+    if (other === undefined || (item && isPlaceholder(item))) continue;
     add(key, other, "cannot be nested in exports and live objects");
   }
   return clashes;

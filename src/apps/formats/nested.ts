@@ -7,6 +7,7 @@
 
 import { bytesText, fromUtf8, limits, utf8 } from "../../base/mod.ts";
 import {
+  isPlaceholder,
   kindOf,
   lineTree,
   type Mapping,
@@ -128,13 +129,9 @@ export function writeNested(
   entries: readonly Entry[],
   options: WriteOptions,
 ): string {
-  const root = new NameTree<Tree | undefined>((tree) =>
-    tree?.kind === "mapping" && tree.members.size === 0
-  );
-  for (const entry of entries) {
-    root.set(entry.name, exportedValue(format, entry, (what) => options.lose(entry.name, what)));
-  }
-  return format.write(mappingOf(root, "", options));
+  const root = new NameTree<Entry>(isPlaceholder);
+  for (const entry of entries) root.set(entry.name, entry);
+  return format.write(mappingOf(root, "", { ...options, format }));
 }
 
 function exportedValue(
@@ -180,12 +177,13 @@ export function exportsAlike(
 }
 
 function mappingOf(
-  { members }: NameTree<Tree | undefined>,
+  folder: NameTree<Entry>,
   path: string,
-  options: WriteOptions,
+  options: WriteOptions & { readonly format: TreeFormat },
 ): Mapping {
   const mapping = newMapping();
-  for (const [name, one] of members) {
+  for (const name of folder.members.keys()) {
+    const one = folder.get(name) as NameTree<Entry> | { value: Entry };
     if (!isKeyPart(name) && path !== "") {
       options.lose(path + name, "cannot be nested, so an import would make one key of its folder");
     } else if ("beside" in one) {
@@ -194,7 +192,9 @@ function mappingOf(
         "is both a value and a folder; delete one of them, or the keys in it keep their slash",
       );
     }
-    let value = one instanceof NameTree ? mappingOf(one, `${path}${name}/`, options) : one.value;
+    let value = one instanceof NameTree
+      ? mappingOf(one, `${path}${name}/`, options)
+      : exportedValue(options.format, one.value, (what) => options.lose(path + name, what));
     if (options.numberedLists && value?.kind === "mapping" && isNumbered(value)) {
       const { members } = value;
       const items = Array.from(members, (_, at) => (members.get(String(at)) as Member).value);

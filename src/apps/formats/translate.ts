@@ -29,10 +29,16 @@ export function translated(tree: Tree, how: Translation): Tree | undefined {
     return mapping;
   }
   if (tree.kind === "literal") {
-    return how.from === how.to ? tree : translatedLiteral(tree.text, how);
+    const text = how.from === "toml" ? withSeconds(tree.text) : tree.text;
+    return how.from === how.to ? { kind: "literal", text } : translatedLiteral(text, how);
   }
   if (!tree.text.isWellFormed()) how.lose("has half of a character, which many parsers refuse");
   return tree;
+}
+
+/** Only TOML 1.1 may leave them out. */
+function withSeconds(literal: string): string {
+  return literal.replace(/^[^:]*:\d\d(?!:)/, "$&:00");
 }
 
 function translatedLiteral(text: string, how: Translation): Tree | undefined {

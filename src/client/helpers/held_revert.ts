@@ -48,6 +48,8 @@ type Write = {
 
 /** Each key takes a check and a step. The bytes fit into a request with the default settings. */
 const PART = { keys: limits.operationsPerCommandMax / 2, bytes: 768 * 1024 };
+/** A check and a step in JSON, without the key and the value, which are sent as base64. */
+const WRITE_BYTES = 192;
 /** A node needs a moment to drop its history when these writes fill its disk. */
 const FULL_DISK = { waits: 60, waitMs: 500 };
 
@@ -159,7 +161,9 @@ export class HeldRevert {
     }
   }
 
+  /** All keys if one transaction can hold them. Otherwise few, so that a conflict repeats little. */
   #partAt(start: number): Write[] {
+    if (start === 0 && fitsOneTransaction(this.#writes)) return [...this.#writes];
     let bytes = 0;
     return this.#writes.slice(start, start + PART.keys).filter(({ key, item }, at) =>
       (bytes += 2 * key.length + (item?.bytes ?? 0)) <= PART.bytes || at === 0
@@ -196,11 +200,20 @@ export class HeldRevert {
       }
       if (error.code === "conditionFailed") return first;
       if (error.code === "leaseMissing") return part.length > 1 ? "split" : "leaseEnded";
-      // A node may have a lower limit, and one before 0.4.0 takes no expiry time in a transaction.
-      if (part.length > 1 && (error.status === 413 || error.status === 400)) return "split";
+      // A node may have a lower limit, also during an upgrade.
+      const isTooLarge = error.status === 413 || error.status === 400 ||
+        error.code === "upgradeIncomplete";
+      if (part.length > 1 && isTooLarge) return "split";
       throw error;
     }
   }
+}
+
+function fitsOneTransaction(writes: readonly Write[]): boolean {
+  const bytesOf = ({ key, item }: Write) =>
+    WRITE_BYTES + (2 * key.length + (item?.bytes ?? 0)) * 4 / 3;
+  return writes.length <= limits.revertKeysMax &&
+    writes.reduce((sum, one) => sum + bytesOf(one), 0) <= limits.transactionBodyBytesMax;
 }
 
 async function valueOf(kept: Write["value"]): Promise<Uint8Array> {

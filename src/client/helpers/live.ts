@@ -33,7 +33,7 @@ export class LiveValue<T> implements Live<T> {
   readonly #options: Options<T>;
   readonly #prefix: Uint8Array;
   readonly #ended = new AbortController();
-  #tree = new NameTree(isEmptyObject);
+  #tree = new NameTree(isPlaceholder);
   /** The names whose values cannot be parsed. */
   readonly #broken = new Map<string, KevaError>();
   /** The numbers of the latest calls of `onChange`. */
@@ -96,7 +96,7 @@ export class LiveValue<T> implements Live<T> {
   async #apply({ revision, isAll, changes }: Batch): Promise<void> {
     if (isAll) {
       if (changes.length === 0) await this.#checkFolder();
-      this.#tree = new NameTree(isEmptyObject);
+      this.#tree = new NameTree(isPlaceholder);
       this.#broken.clear();
     }
     this.#outage = undefined;
@@ -179,6 +179,7 @@ export class LiveValue<T> implements Live<T> {
   }
 }
 
-function isEmptyObject(value: unknown): boolean {
-  return typeNameOf(value) === "Object" && Object.keys(value as object).length === 0;
+function isPlaceholder(value: unknown): boolean {
+  return value === null ||
+    (typeNameOf(value) === "Object" && Object.keys(value as object).length === 0);
 }

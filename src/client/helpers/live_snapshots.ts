@@ -40,8 +40,8 @@ export function frozen<T>(root: T): T {
   return root;
 }
 
-function valueIn({ members }: NameTree<unknown>, name: string): unknown {
-  const member = members.get(name);
+function valueIn(folder: NameTree<unknown>, name: string): unknown {
+  const member = folder.get(name);
   return member instanceof NameTree ? snapshotOf(member) : member?.value;
 }
 

@@ -1,7 +1,7 @@
 /** Gives the value of a key to the function of an update, and stores its result with the same meaning. */
 
-import { printedKey } from "../../base/mod.ts";
-import { isJsonType, isRoundedInteger, typedJson } from "../../model/mod.ts";
+import { printedKey, utf8 } from "../../base/mod.ts";
+import { isJsonType, isRoundedInteger, kindOf, typedJson } from "../../model/mod.ts";
 import type { Bytes, Item } from "../types.ts";
 import {
   invalidValue,
@@ -34,13 +34,6 @@ export async function updatedValue<T>(
   const value = await change(old?.value as T);
   jsonText(value, `the result of the update of ${printedKey(key)}`);
   if (old) await checkReading(old, change, value);
-  const wasData = old?.kind === "typed" && typeof old.value !== "string" && old.value !== null;
-  if (wasData && typeof value === "string" && isJson(value)) {
-    throw invalidValue(
-      `the update of ${printedKey(key)} returned JSON in a string, so nothing was stored`,
-      "Return the value itself.",
-    );
-  }
   return { value, ...encode(value, old) };
 }
 
@@ -67,6 +60,9 @@ function decode(item: Stored): Decoded {
 }
 
 function encode(value: unknown, old: Decoded | null): { body: Bytes; contentType: string } {
+  if (typeof value === "string" && old && spellsSameKind(value, old.item)) {
+    return { body: value, contentType: old.item.contentType };
+  }
   const hadQuotes = typeof old?.value === "string" && old.kind !== "text";
   // `keva run` would pass quotes on to its program. Only JSON can hold half of a character.
   if (typeof value === "string" && !hadQuotes && !/\p{Surrogate}/u.test(value)) {
@@ -83,6 +79,13 @@ function encode(value: unknown, old: Decoded | null): { body: Bytes; contentType
   return { body: jsonText(value), contentType: keepsType ? old.item.contentType : JSON_TYPE };
 }
 
+/** Whether the text is a number, list, date and so on, as the item is. A put would keep the type too. */
+function spellsSameKind(text: string, item: Item): boolean {
+  const kind = kindOf(item);
+  return kind !== undefined && kind !== "string" && kind !== "null" &&
+    kind === kindOf({ value: utf8(text), contentType: item.contentType });
+}
+
 /** Whether a key keeps its type for this text. A counter in a key of text stays a counter. */
 function fitsType(text: string, { kind, item }: Decoded): boolean {
   if (kind !== "text") return kind === "untyped";
@@ -91,7 +94,7 @@ function fitsType(text: string, { kind, item }: Decoded): boolean {
 
 /**
  * Text such as 1.10 may be a number or a version. If a function makes a string of the number, it may
- * have expected the text, so its result counts only if it is the same for both.
+ * have expected the text, so its result counts only if it is a new number, or the same for both.
  */
 async function checkReading<T>(
   { item, kind, value }: Decoded,
@@ -101,10 +104,12 @@ async function checkReading<T>(
   const isGuess = kind === "untyped" && ["number", "boolean"].includes(typeof value);
   if (!isGuess || typeof result !== "string") return;
   const text = readable(item).text().trim();
+  const isExact = String(value) === text;
+  if (isExact && typeof value === "number" && result !== text && isJson(result)) return;
   if (await Promise.resolve(text as T).then(change).catch(() => result) === result) return;
   // Two results of a function that reads the clock or makes a random id cannot be compared.
   // They are safe only if parsing has lost no digit.
-  if (String(value) === text && await change(value as T) !== result) return;
+  if (isExact && await change(value as T) !== result) return;
   throw invalidValue(
     `${
       printedKey(item.key)

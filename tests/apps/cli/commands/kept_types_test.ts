@@ -66,6 +66,7 @@ const CASES: readonly [yaml: string, text: string, value?: unknown][] = [
   ["text", "5", "5"],
   ["2026-01-02", "30.04.2027"],
   ["2026-01-02", "2027-04-31"],
+  ["2026-01-02", "2027-4-3"],
   ["2026-01-02", "2027-04-30T24:30:00Z"],
   [`[${"1, ".repeat(2_000)}True]`, "[2]", [2]],
   [`[${"1, ".repeat(2_000)}1]`, "2"],
@@ -83,6 +84,16 @@ test("a date stays a date, and no export has a day that does not exist", async (
   assert.equal(Number(await exported()), Date.parse("2028-02-29"));
   await t.keva("put p/a 2027-04-31 --content-type application/toml");
   assert.equal(await exported(), "2027-04-31");
+});
+
+test("a time is exported with its seconds, which TOML 1.0 requires", async (t) => {
+  const stdin = "a = 06:00:00\nb = [2027-03-01 07:30+01:00]\n";
+  await t.keva("import --prefix p --format toml", { stdin });
+  await t.keva("put p/a 07:30");
+  assert.equal(
+    (await t.keva("export p --format toml")).stdout,
+    "a = 07:30:00\nb = [2027-03-01 07:30:00+01:00]\n",
+  );
 });
 
 test("a write that names no type keeps that of its key, or is refused", async (t) => {

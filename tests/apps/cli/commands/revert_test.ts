@@ -531,6 +531,16 @@ Deno.test("diff and revert take a prefix from a backup, and leave running progra
     }
   }));
 
+Deno.test("a revert from a backup has one revision, if a transaction can hold it", () =>
+  withKeva(async (keva, client) => {
+    const stdin = Array.from({ length: 200 }, (_, at) => `A${at}=old\n`).join("");
+    await keva("import --prefix app/ --format env", { stdin });
+    const saved = await Array.fromAsync((await client.backup()).chunks, (one) => one.slice());
+    await keva("delete --prefix app/");
+    const { stdout } = await keva("revert app/ --backup - --yes", { stdin: concat(saved) });
+    assert.match(stdout, /Reverted 200 keys at revision \d+\.\n/);
+  }));
+
 Deno.test("with a small history, commands warn and print no undo that would fail", () =>
   withKeva(async (keva, client) => {
     const intercept = (url: string) =>

@@ -1,6 +1,7 @@
 /** Settings that leave as a file and come back harm neither their program nor its other files. */
 
 import assert from "node:assert/strict";
+import { until } from "../../../support/wait.ts";
 import { test } from "./settings_site.ts";
 
 test("an edited .env file is not imported beside the nested keys that it came from", async (t) => {
@@ -40,6 +41,22 @@ test("only --prune takes members out of a mapping that is stored whole", async (
   assert.deepEqual(await t.stored(), { "p/notes": '{"a.io/x":1,"a.io/y":2,"a.io/z":3}' });
   await load("a.io/z: new", " --prune");
   assert.deepEqual(await t.stored(), { "p/notes": '{"a.io/z":"new"}' });
+});
+
+test("a later file fills a null with a mapping, however often both are imported", async (t) => {
+  const exported = async (format: string) => (await t.keva(`export p --format ${format}`)).stdout;
+  const load = async (stdin: string) =>
+    assert.equal((await t.keva("import --prefix p --format yaml", { stdin })).exit, 0);
+  for (const stdin of ["limits:\n", "limits: {cpu: 2}", "limits:\n", "limits: {cpu: 3}"]) {
+    await load(stdin);
+  }
+  assert.equal(await exported("yaml"), "limits:\n  cpu: 3\n");
+  assert.equal(await exported("toml"), "[limits]\ncpu = 3\n");
+  await using live = await t.client.live<{ limits: unknown }>("p");
+  assert.deepEqual(live.value, { limits: { cpu: 3 } });
+  await t.keva("delete p/limits/cpu");
+  assert.equal(await exported("yaml"), "limits:\n");
+  await until("the null is back", () => live.value.limits === null);
 });
 
 test("a value that begins with -V does not print the version in place of a write", async (t) => {

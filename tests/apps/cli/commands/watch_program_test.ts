@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { type FindProgram, utf8 } from "../../../../src/base/mod.ts";
 import { needsSubprocessPermission, run } from "../../../../src/apps/cli/mod.ts";
 import { createProgramFinder } from "../../../../src/server/platform/mod.ts";
+import { programFailureOf } from "../../../../src/server/platform/process/program_failure.ts";
 import { fakeCluster, withoutMembers } from "../../../client/fake_cluster.ts";
 import { eventStream, mark, put } from "../../../client/fake_events.ts";
 import { LINUX, testWith } from "../../../support/needs.ts";
@@ -107,6 +108,10 @@ testWith("a script with Windows line ends is not called missing", [LINUX], async
   } finally {
     await Deno.remove(script);
   }
+});
+
+testWith("without PATH, a program that does not start is called missing", [LINUX], () => {
+  assert.equal(programFailureOf(new Deno.errors.NotFound(), "no-such-program").isMissing, true);
 });
 
 testWith("a missing command is reported before the watch begins", [LINUX], async () => {
