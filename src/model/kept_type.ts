@@ -90,7 +90,7 @@ export function keptType(former: TypedBytes, next: TypedBytes): Result<string, S
 const KIND_TEXTS: Readonly<Record<StrictKind, string>> = {
   boolean: "a boolean such as true",
   number: "a number such as 1.5",
-  date: "a date or time such as 2030-12-31 or 07:30:00",
+  date: "a date or time such as 2030-12-31",
   list: 'a list such as ["a", 1]',
   object: 'an object such as {"a": 1}',
   null: "null, so it is open whether the new value is text (text/plain) or not (application/json)",

@@ -8,5 +8,6 @@
 export { type App, itemCountText, type Progress } from "./app.ts";
 export { describeError, printableLines, QuietExit } from "./error.ts";
 export { keyValueJsonLine, terminalSafeJson } from "./json_line.ts";
+export { namesText } from "./names_text.ts";
 export { allKeysText, failIfPartial, failUnlessAccepted, forbidden } from "./partial.ts";
 export { IncompleteCleanupError, onSignals, untilAnyAborted } from "./signals.ts";

@@ -12,6 +12,7 @@ import {
   utf8,
 } from "../../base/mod.ts";
 import {
+  jsonOfStored,
   keptType,
   kindOf,
   type StrictKind,
@@ -24,7 +25,7 @@ import type { Entry, LoseInLine, WriteOptions } from "./entry.ts";
 import { readEnv, writeEnv } from "./env.ts";
 import type { ConfigurationFormat } from "./format_names.ts";
 import type { ImportSource, SourceItem } from "./import_changes.ts";
-import { foldersOf } from "./import_clashes.ts";
+import { foldersOf } from "./folders.ts";
 import { needsParts } from "./import_store.ts";
 import { wrongKeyLength } from "./item_line.ts";
 import type { Losses } from "./losses.ts";
@@ -86,7 +87,9 @@ export async function readImportSource(
         if (!treeFormat) return retyped(stored, item);
         if (exportsAlike(treeFormat, nameOf(item.key), [stored, item])) return stored;
         checkBareWord(stored, item);
-        if (!prune) checkMembersKept(stored, item);
+        if (prune) return item;
+        if (jsonOfStored(item) === "{}" && kindOf(stored) === "object") return stored;
+        checkMembersKept(stored, item);
         return item;
       },
       ...prune
@@ -122,7 +125,7 @@ function checkMembersKept(stored: TypedBytes, item: SourceItem): void {
   throw new CommandError(
     `${item.place}: ${printedKey(item.key)} is one value, and would lose ${
       JSON.stringify(member)
-    }; give all of its members, or delete that key first\nnothing was stored`,
+    }; give all of its members, write {} to keep them, or delete that key first\nnothing was stored`,
   );
 }
 

@@ -9,7 +9,7 @@ export type Entry = TypedBytes & {
   /** The key without the prefix. */
   readonly name: string;
   readonly line?: number | undefined;
-  /** It is a string of YAML without quotes. */
+  /** It is a string of YAML without quotes, or a word such as `off` that programs get as one. */
   readonly isBareWord?: boolean;
 };
 

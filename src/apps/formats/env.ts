@@ -18,6 +18,7 @@ import {
 import { FormatError } from "./tree.ts";
 import { variableName } from "./variable_name.ts";
 import { variableValue } from "./variable_value.ts";
+import { withoutFilledPlaceholders } from "./folders.ts";
 
 const IGNORED_LINE = /[^\S\n]*(?:#[^\n]*)?(?:\n|$)/y;
 const NAME = /[^\S\n]*(?:export[ \t]+)?([\w.-]+)(?:[ \t]*=|:(?=[ \t]))([ \t]*)/y;
@@ -100,7 +101,7 @@ export function variablesOf(
   { lose, separator }: WriteOptions,
 ): { key: string; name: string; text: string }[] {
   const keys = new Map<string, string>();
-  return entries.map((entry) => {
+  return withoutFilledPlaceholders(entries, ({ name }) => name).map((entry) => {
     const key = entry.name;
     // An import accepts names with dots and hyphens, so they stay.
     const name = /^[\w.-]+$/.test(key) ? key : variableName(key, separator);

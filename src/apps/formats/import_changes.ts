@@ -1,7 +1,7 @@
 /** Compares a source with the stored keys. */
 
 import { bytesEqual, concat, latin1Text, limits } from "../../base/mod.ts";
-import type { TypedBytes } from "../../model/mod.ts";
+import { isPlaceholder, kindOf, type TypedBytes } from "../../model/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import { failIfPartial } from "../common/mod.ts";
 
@@ -32,6 +32,9 @@ export type Change = {
   readonly replacedType?: string;
   /** Whether the key gets another lease or expiry time, or loses it. */
   readonly hasOtherEnd?: boolean;
+  readonly replacesPlaceholder?: boolean | undefined;
+  /** Such as "boolean to number", if programs get another kind of value. */
+  readonly kindChange?: string | undefined;
   /** Only if the options ask for it. */
   readonly before?: Uint8Array | undefined;
 };
@@ -76,6 +79,7 @@ export async function compare(
         exists: true,
         replacedBytes: value?.length,
         replacedType: contentType,
+        replacesPlaceholder: value && isPlaceholder({ value, contentType }),
         before: dryRun ? value : undefined,
       };
       if (item !== undefined) {
@@ -85,7 +89,10 @@ export async function compare(
         const isSame = value && bytesEqual(value, next.value) && hasSameEnd &&
           contentType === next.contentType;
         if (isSame && changes.delete(name)) unchanged.push({ key, revision });
-        else changes.set(name, { ...change, item: next, hasOtherEnd: !hasSameEnd });
+        else {
+          const kindChange = value && kindChangeOf({ value, contentType }, next);
+          changes.set(name, { ...change, item: next, hasOtherEnd: !hasSameEnd, kindChange });
+        }
       } else if (source.prunes?.(key)) {
         // A key with a lease is a lock or a registration of a running program.
         if (lease === undefined) changes.set(name, change);
@@ -101,6 +108,11 @@ export async function compare(
 
 function inOrder(changes: ReadonlyMap<string, Change>): Change[] {
   return [...changes.keys()].sort().map((name) => changes.get(name) as Change);
+}
+
+function kindChangeOf(stored: TypedBytes, next: TypedBytes): string | undefined {
+  const [from, to] = [stored, next].map((one) => kindOf(one) ?? "string");
+  return from === to || from === "null" ? undefined : `${from} to ${to}`;
 }
 
 function rangeOf(changes: readonly Change[]): { start: Uint8Array; end?: Uint8Array } | undefined {

@@ -5,6 +5,7 @@ import { isPlaceholder, jsonOfStored } from "../../model/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import type { Difference } from "./import_changes.ts";
 import { variableName } from "./variable_name.ts";
+import { foldersOf } from "./folders.ts";
 
 /** A prefix with more keys is not the configuration of one program, and its rest is not searched. */
 const KEYS_MAX = 10_000;
@@ -16,12 +17,14 @@ export async function clashesOf(
   prefix: Uint8Array,
 ): Promise<string[]> {
   const nameOf = (key: Uint8Array) => new TextDecoder().decode(key.subarray(prefix.length));
-  const added = changes.flatMap(({ item, exists }) => item && !exists ? item : []);
+  const added = changes.flatMap(({ item, exists, replacesPlaceholder }) =>
+    item && (!exists || replacesPlaceholder) ? item : []
+  );
   if (added.length === 0) return [];
   const folders = new Map(
     added.flatMap(({ key }) => foldersOf(nameOf(key)).map((one) => [one, key])),
   );
-  // A new null over stored keys would be hidden by them, although it may be meant to remove them.
+  // Null over stored keys would be hidden by them, although it may be meant to remove them.
   const values = new Map(
     added.filter((item) => jsonOfStored(item) !== "{}").map(({ key }) => [nameOf(key), key]),
   );
@@ -51,8 +54,4 @@ export async function clashesOf(
     add(key, other, "cannot be nested in exports and live objects");
   }
   return clashes;
-}
-
-export function foldersOf(name: string): string[] {
-  return [...name.matchAll(/\//g)].map(({ index }) => name.slice(0, index));
 }

@@ -20,6 +20,7 @@ export { readJsonValues } from "./json_values.ts";
 export { readLines } from "./lines.ts";
 export { Losses } from "./losses.ts";
 export { cannotWrite, type ExportWriter, openExportWriter } from "./output.ts";
+export { withoutFilledPlaceholders } from "./folders.ts";
 export { variableName } from "./variable_name.ts";
 export { variableValue } from "./variable_value.ts";
 

@@ -10,6 +10,7 @@ import {
   isPlaceholder,
   kindOf,
   lineTree,
+  literalOf,
   type Mapping,
   type Member,
   NAME_DEPTH_MAX,
@@ -62,7 +63,9 @@ export function readNested(
     if (first !== undefined) {
       throw new FormatError(line, `line ${first.line} has the key ${name} too; remove one of them`);
     }
-    const isBareWord = value.kind === "string" && value.isBare === true;
+    const isBareWord = value.kind === "string"
+      ? value.isBare === true
+      : "text" in value && literalOf(value.text, format.syntax)?.kind === "unclear";
     const entry = { name, line, isBareWord, ...storedValue(format, value, line) };
     entries.set(name, entry);
     if (!("text" in value) && !kindOf(entry)) {
@@ -152,7 +155,7 @@ function exportedValue(
 /** The name of a member that the first value has, at any depth, and the second lacks. */
 export function droppedMember(values: readonly [TypedBytes, TypedBytes]): string | undefined {
   const [before, after] = values.map((one) => typedValue(one)?.tree);
-  return lackedBy(after, before);
+  return lackedBy(kindOf(values[1]) === "null" ? newMapping() : after, before);
 }
 
 function lackedBy(after: Tree | undefined, before: Tree | undefined): string | undefined {

@@ -9,7 +9,13 @@ import {
   printedKey,
   utf8,
 } from "../../base/mod.ts";
-import { dotnetId, dotnetVariables, variableName, variableValue } from "../formats/mod.ts";
+import {
+  dotnetId,
+  dotnetVariables,
+  variableName,
+  variableValue,
+  withoutFilledPlaceholders,
+} from "../formats/mod.ts";
 
 /**
  * Variables with which whoever may write keys could run code on this machine, or redirect the
@@ -45,8 +51,6 @@ const ENVIRONMENT_BYTES_MAX = 1024 * 1024;
 /** Each variable also takes a pointer, an equals sign and a zero byte. */
 const OVERHEAD_BYTES = 10;
 
-const NAMES_SHOWN_MAX = 5;
-
 export type Variables = ReadonlyMap<string, string>;
 
 export type PrefixItems = {
@@ -57,7 +61,7 @@ export type PrefixItems = {
 type Item = {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
-  readonly contentType?: string;
+  readonly contentType: string;
   readonly revision?: number;
 };
 
@@ -84,9 +88,9 @@ export function keyVariables(
   let chosen: (Candidate & { readonly setting: string })[] = [];
   for (const { prefix, items } of prefixes) {
     const settingOf = ({ key }: Item) => idOf(spelling(key, prefix));
-    const own = items.flatMap((item) =>
-      candidatesOf(item, prefix, options).map((one) => ({ ...one, setting: settingOf(item) }))
-    );
+    const own = withoutFilledPlaceholders(items, ({ key }) => spelling(key, prefix)).flatMap((
+      item,
+    ) => candidatesOf(item, prefix, options).map((one) => ({ ...one, setting: settingOf(item) })));
     const ids = new Set(own.map(({ name }) => idOf(name)));
     // A list replaces that of an earlier prefix as a whole, even if it is shorter.
     const settings = new Set(options.dotnet ? items.map(settingOf) : []);
@@ -150,7 +154,7 @@ function spelling(key: Uint8Array, prefix: Uint8Array): string {
 }
 
 function candidatesOf(
-  { key, value, contentType = "" }: Item,
+  { key, value, contentType }: Item,
   prefix: Uint8Array,
   { uppercase, separator, dotnet }: VariableOptions,
 ): Candidate[] {
@@ -168,10 +172,4 @@ function candidatesOf(
 export function changedNames(before: Variables, after: Variables): string[] {
   return [...new Set([...after.keys(), ...before.keys()])]
     .filter((name) => before.get(name) !== after.get(name));
-}
-
-/** Messages show only names, because values may be secret. */
-export function namesText(names: readonly string[]): string {
-  const more = names.length - NAMES_SHOWN_MAX;
-  return listText(more > 0 ? [...names.slice(0, NAMES_SHOWN_MAX), `${more} more`] : names);
 }

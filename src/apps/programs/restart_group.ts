@@ -21,8 +21,9 @@ import {
 } from "../../base/mod.ts";
 import { type KevaClient, KevaError, type Registration } from "../../client/mod.ts";
 import type { Reading, Rollback } from "./key_environment.ts";
-import { changedNames, namesText, type Variables } from "./key_variables.ts";
+import { changedNames, type Variables } from "./key_variables.ts";
 import type { ProgramApp } from "./program_app.ts";
+import { namesText } from "../common/mod.ts";
 
 /** Too few to find a secret value by guessing, but enough to tell a value from its correction. */
 const DIGEST_BYTES = 2;

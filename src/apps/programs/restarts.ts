@@ -3,13 +3,13 @@
 import { CommandError, sleep, unlessAborted } from "../../base/mod.ts";
 import { KevaError } from "../../client/mod.ts";
 import type { KeyEnvironment, Reading } from "./key_environment.ts";
-import { changedNames, namesText } from "./key_variables.ts";
+import { changedNames } from "./key_variables.ts";
 import { persist } from "./persistence.ts";
 import type { Readiness } from "./readiness.ts";
 import type { Registration } from "./registration.ts";
 import type { Change, RestartGroup } from "./restart_group.ts";
 import type { Supervisor } from "./supervisor.ts";
-import type { App } from "../common/mod.ts";
+import { type App, namesText } from "../common/mod.ts";
 
 const HALTED_POLL_MS = 2_000;
 /**

@@ -55,7 +55,7 @@ import {
   writesAt,
 } from "../history/undo_command.ts";
 import { ProgressCounter } from "../io/counter.ts";
-import { itemCountText } from "../../common/mod.ts";
+import { itemCountText, namesText } from "../../common/mod.ts";
 import { openInput, readWholeInput } from "../io/input.ts";
 import { abortableChunks, runInterruptibly } from "../io/interruption.ts";
 import {
@@ -300,6 +300,10 @@ async function importChanges(
     }
     losses.settle(appOf(context), options);
   }
+  const retyped = changes.flatMap(({ key, kindChange }) =>
+    kindChange ? `${printedKey(key)} (${kindChange})` : []
+  );
+  if (retyped.length > 0) printNotice(context, `these get another type: ${namesText(retyped)}`);
   const fits = checkUndoFits(
     appOf(context),
     plan,

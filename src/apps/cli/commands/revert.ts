@@ -46,9 +46,9 @@ another lease now belongs to a running program, and is reverted only with
 
 Up to ${limits.revertKeysMax} keys and about ${
   limits.revertBytesMax / 2 ** 20
-} MiB are reverted at once. More, and those from a backup, are copied
-first, and then reverted in parts, which other clients can see. If that stops half way, the message
-has the command that continues it.
+} MiB are reverted at once. More are copied first, and then
+reverted in parts, which other clients can see. If that stops half way, the message has the command
+that continues it.
 
 With --backup, the earlier items come from a backup location, by default as of its newest state, or
 from one file, which takes no moment.

@@ -83,6 +83,7 @@ export async function revertFromHistory(
   }
   const shown = { ...how, preview, span, revision: since };
   await checkNoFolder(shown, { since, until: span.until });
+  await checkKnown(shown);
   if (!hasWork(shown)) return;
   if (preview.count > limits.revertKeysMax) return await writeHeld(shown);
   await ask(shown, { inParts: false });
@@ -124,6 +125,7 @@ export async function revertFromBackup(
   const span = { ...source, since: isPlace ? since : undefined, until, conflicts };
   const shown = { ...how, preview, span, revision: since };
   await checkNoFolder(shown);
+  await checkKnown(shown);
   if (hasWork(shown)) await writeHeld(shown);
 }
 
@@ -154,6 +156,23 @@ async function checkNoFolder(
       printedKey(prefix)
     }`,
   );
+}
+
+/** A name that neither the keys nor the history has is misspelled, and must not look reverted. */
+async function checkKnown(
+  { client, target: { key, prefix }, preview, span }: Shown,
+): Promise<void> {
+  if (preview.all > 0 || preview.isPartlyDone || span.job !== undefined || prefix?.length === 0) {
+    return;
+  }
+  const present = key
+    ? await client.get(key)
+    : (await client.list({ prefix, limit: 1 }).next()).value;
+  if (present || !(await client.history({ ...key ? { key } : { prefix }, limit: 1 }).next()).done) {
+    return;
+  }
+  const what = key ? printedKey(key) : `under ${printedKey(prefix as Uint8Array)}`;
+  throw new CommandError(`there is no key ${what}, now or in the history; check the name`);
 }
 
 function newPreview(

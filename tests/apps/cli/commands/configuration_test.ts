@@ -301,7 +301,7 @@ test("a document and a separator can be chosen, and an export fails for what it 
   await t.client.putJson("p/db", { a: 1 });
   const { exit, stdout, stderr } = await t.keva("export p --format toml");
   assert.deepEqual([exit, stdout], [1, ""]);
-  assert.match(stderr, /p\/db is an object in one key[^]*p\/db\/pool has null[^]*p\/db is both/);
+  assert.match(stderr, /p\/db is both[^]*p\/db is an object in one key[^]*p\/db\/pool has null/);
 });
 
 test("an empty mapping takes members", async (t) => {

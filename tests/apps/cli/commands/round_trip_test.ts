@@ -1,6 +1,8 @@
 /** Settings that leave as a file and come back harm neither their program nor its other files. */
 
 import assert from "node:assert/strict";
+import { keyVariables } from "../../../../src/apps/programs/key_variables.ts";
+import { utf8 } from "../../../../src/base/mod.ts";
 import { until } from "../../../support/wait.ts";
 import { test } from "./settings_site.ts";
 
@@ -57,6 +59,51 @@ test("a later file fills a null with a mapping, however often both are imported"
   await t.keva("delete p/limits/cpu");
   assert.equal(await exported("yaml"), "limits:\n");
   await until("the null is back", () => live.value.limits === null);
+});
+
+test("a filled placeholder is no variable, and takes no other value", async (t) => {
+  const load = (stdin: string) => t.keva("import --prefix p --format yaml", { stdin });
+  for (const stdin of ["tls:\n", "tls: {cert: c}"]) await load(stdin);
+  for (const stdin of ["tls: false", "tls: null", "tls: {a.io/b: c}"]) {
+    assert.match((await load(stdin)).stderr, /p.tls.cert and the new p.tls cannot be nested/);
+  }
+  assert.equal((await t.keva("export p --format env")).stdout, "TLS_CERT=c\n");
+  const items = await Array.fromAsync(t.client.list({ values: true }));
+  const prefixes = [{ prefix: utf8("p/"), items: items as never }];
+  assert.deepEqual([...keyVariables(prefixes, { allow: [] })], [["TLS_CERT", "c"]]);
+});
+
+test("a placeholder does not empty a mapping that is stored whole", async (t) => {
+  const load = (stdin: string) => t.keva("import --prefix p --format yaml", { stdin });
+  await load("notes: {a.io/b: c}");
+  assert.match((await load("notes: {}")).stdout, /1 unchanged/);
+  assert.match((await load("notes:\n")).stderr, /would lose "a.io.b"; .* write \{\}/);
+  assert.deepEqual(await t.stored(), { "p/notes": '{"a.io/b":"c"}' });
+});
+
+test("an import names the keys whose type it changes, and no unclear word changes one", async (t) => {
+  const load = async (stdin: string, flags = "") =>
+    (await t.keva(`import --prefix p --format yaml${flags}`, { stdin })).stderr;
+  await load('debug: false\ntag: "1.10"\npool: 5');
+  assert.match(await load("debug: off", " --lossy"), /holds a boolean/);
+  for (const flags of [" --dry-run", ""]) {
+    assert.match(
+      await load("debug: 0\ntag: 1.20\npool: 6", flags),
+      /type: p.debug \(boolean to number\) and p.tag \(string to number\)\n/,
+    );
+  }
+});
+
+test("a revert of a misspelled name fails, and a repeated one does not", async (t) => {
+  const { revision } = await t.client.put("p/port", "1");
+  await t.client.put("q/new", "1");
+  const revert = (name: string) => t.keva(`revert ${name} --to ${revision} --yes`);
+  for (const name of ["p/potr", "pp/"]) {
+    assert.match((await revert(name)).stderr, /there is no key/);
+  }
+  for (const name of ["p/port", "p/", "q/", "q/", "q/new"]) {
+    assert.equal((await revert(name)).exit, 0);
+  }
 });
 
 test("a value that begins with -V does not print the version in place of a write", async (t) => {
