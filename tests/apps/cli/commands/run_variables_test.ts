@@ -8,6 +8,7 @@ function under(prefix: string, values: Record<string, string | Uint8Array>): Pre
   const items = Object.entries(values).map(([name, value]) => ({
     key: utf8(prefix + name),
     value: typeof value === "string" ? utf8(value) : value,
+    contentType: "",
   }));
   return { prefix: utf8(prefix), items };
 }
