@@ -256,7 +256,6 @@ test("an update may ignore digits, and reports arguments that are likely mistake
 
 test("an update may return its value as text, and the key keeps its type", async (keva) => {
   const cases: [type: string, before: string, (old: never) => string, after: string][] = [
-    ["text/plain", "5", (n: number) => String(n + 1), "6"],
     ["application/json", "5", (n: number) => String(n + 1), "6"],
     ["application/json", "[1]", (list: number[]) => JSON.stringify([...list, 2]), "[1,2]"],
     ["application/toml", "2027-01-02", (day: string) => day.replace("01", "03"), "2027-03-02"],
@@ -267,8 +266,8 @@ test("an update may return its value as text, and the key keeps its type", async
     const item = await keva.get("a");
     assert.deepEqual([item?.text(), item?.contentType], [after, contentType]);
   }
-  await keva.put("switch", "1");
-  await assert.rejects(keva.update("switch", (on) => on === "1" ? "0" : "1"), /differs for them/);
+  await keva.put("step", "2");
+  await assert.rejects(keva.update("step", (at) => at === "2" ? "3" : "1"), /differs for them/);
 });
 
 test("a registration keeps its new value, and leaves a successor alone", async (keva) => {

@@ -125,7 +125,7 @@ function checkMembersKept(stored: TypedBytes, item: SourceItem): void {
   throw new CommandError(
     `${item.place}: ${printedKey(item.key)} is one value, and would lose ${
       JSON.stringify(member)
-    }; give all of its members, write {} to keep them, or delete that key first\nnothing was stored`,
+    }; give all of its members, write {} for the whole key to keep them, or delete that key first\nnothing was stored`,
   );
 }
 

@@ -101,7 +101,7 @@ export function variablesOf(
   { lose, separator }: WriteOptions,
 ): { key: string; name: string; text: string }[] {
   const keys = new Map<string, string>();
-  return withoutFilledPlaceholders(entries, ({ name }) => name).map((entry) => {
+  return withoutFilledPlaceholders(entries, (one) => one).map((entry) => {
     const key = entry.name;
     // An import accepts names with dots and hyphens, so they stay.
     const name = /^[\w.-]+$/.test(key) ? key : variableName(key, separator);

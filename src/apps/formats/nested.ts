@@ -155,11 +155,13 @@ function exportedValue(
 /** The name of a member that the first value has, at any depth, and the second lacks. */
 export function droppedMember(values: readonly [TypedBytes, TypedBytes]): string | undefined {
   const [before, after] = values.map((one) => typedValue(one)?.tree);
-  return lackedBy(kindOf(values[1]) === "null" ? newMapping() : after, before);
+  return lackedBy(after, before);
 }
 
 function lackedBy(after: Tree | undefined, before: Tree | undefined): string | undefined {
-  if (before?.kind !== "mapping" || after?.kind !== "mapping") return undefined;
+  if (before?.kind !== "mapping") return undefined;
+  const isNull = after?.kind === "literal" && literalOf(after.text, "yaml")?.kind === "null";
+  if (after?.kind !== "mapping") return isNull ? before.members.keys().next().value : undefined;
   return before.members.entries().map(([name, { value }]) =>
     after.members.has(name) ? lackedBy(after.members.get(name)?.value, value) : name
   ).find((name) => name !== undefined);

@@ -85,12 +85,14 @@ export function keyVariables(
   options: VariableOptions,
 ): Variables {
   const idOf = (name: string) => options.dotnet ? dotnetId(name) : name;
-  let chosen: (Candidate & { readonly setting: string })[] = [];
+  let chosen:
+    (Candidate & { readonly setting: string; readonly entry: Item & { name: string } })[] = [];
   for (const { prefix, items } of prefixes) {
     const settingOf = ({ key }: Item) => idOf(spelling(key, prefix));
-    const own = withoutFilledPlaceholders(items, ({ key }) => spelling(key, prefix)).flatMap((
-      item,
-    ) => candidatesOf(item, prefix, options).map((one) => ({ ...one, setting: settingOf(item) })));
+    const own = items.flatMap((item) => {
+      const [setting, entry] = [settingOf(item), { ...item, name: spelling(item.key, prefix) }];
+      return candidatesOf(item, prefix, options).map((one) => ({ ...one, setting, entry }));
+    });
     const ids = new Set(own.map(({ name }) => idOf(name)));
     // A list replaces that of an earlier prefix as a whole, even if it is shorter.
     const settings = new Set(options.dotnet ? items.map(settingOf) : []);
@@ -98,6 +100,7 @@ export function keyVariables(
       name === "" || !(ids.has(idOf(name)) || settings.has(setting))
     ).concat(own);
   }
+  chosen = withoutFilledPlaceholders(chosen, ({ entry }) => entry);
   const faults = faultsOf(chosen, { allow: options.allow, idOf });
   if (faults.length > 0) {
     throw new CommandError(`not all keys can become variables: ${faults.join("; ")}`);

@@ -94,7 +94,7 @@ function fitsType(text: string, { kind, item }: Decoded): boolean {
 
 /**
  * Text such as 1.10 may be a number or a version. If a function makes a string of the number, it may
- * have expected the text, so its result counts only if it is a new number, or the same for both.
+ * have expected the text, so its result counts only if it is the same for both.
  */
 async function checkReading<T>(
   { item, kind, value }: Decoded,
@@ -104,12 +104,10 @@ async function checkReading<T>(
   const isGuess = kind === "untyped" && ["number", "boolean"].includes(typeof value);
   if (!isGuess || typeof result !== "string") return;
   const text = readable(item).text().trim();
-  const isExact = String(value) === text;
-  if (isExact && typeof value === "number" && result !== text && isJson(result)) return;
   if (await Promise.resolve(text as T).then(change).catch(() => result) === result) return;
   // Two results of a function that reads the clock or makes a random id cannot be compared.
   // They are safe only if parsing has lost no digit.
-  if (isExact && await change(value as T) !== result) return;
+  if (String(value) === text && await change(value as T) !== result) return;
   throw invalidValue(
     `${
       printedKey(item.key)

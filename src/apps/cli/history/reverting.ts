@@ -34,6 +34,7 @@ import {
   writesAt,
 } from "./undo_command.ts";
 import { backupAppOf } from "../connect/backup_app.ts";
+import { isPlaceholder } from "../../../model/mod.ts";
 
 type Reverting = Pick<RevertOptions, "conflicts"> & {
   readonly context: Context;
@@ -147,7 +148,9 @@ async function checkNoFolder(
   { client, target: { key }, preview }: Shown,
   span?: { readonly since: number; readonly until: number },
 ): Promise<void> {
-  if (key === undefined || preview.all > 0 || await client.get(key) !== null) return;
+  if (key === undefined || preview.all > 0) return;
+  const item = await client.get(key);
+  if (item !== null && !isPlaceholder(item)) return;
   const prefix = concat([key, utf8("/")]);
   const keys = span ? client.diff({ ...span, prefix }) : client.list({ prefix, limit: 1 });
   if ((await keys.next().catch(() => null))?.done !== false) return;
@@ -158,9 +161,9 @@ async function checkNoFolder(
   );
 }
 
-/** A name that neither the keys nor the history has is misspelled, and must not look reverted. */
+/** A name that neither the keys nor the history has is wrong or too old, and must not look reverted. */
 async function checkKnown(
-  { client, target: { key, prefix }, preview, span }: Shown,
+  { client, target: { key, prefix }, preview, span, revision }: Shown,
 ): Promise<void> {
   if (preview.all > 0 || preview.isPartlyDone || span.job !== undefined || prefix?.length === 0) {
     return;
@@ -172,7 +175,9 @@ async function checkKnown(
     return;
   }
   const what = key ? printedKey(key) : `under ${printedKey(prefix as Uint8Array)}`;
-  throw new CommandError(`there is no key ${what}, now or in the history; check the name`);
+  throw new CommandError(
+    `there is no key ${what}, now or at revision ${revision}; check the name, or go further back`,
+  );
 }
 
 function newPreview(

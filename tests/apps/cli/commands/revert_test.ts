@@ -539,6 +539,11 @@ Deno.test("a revert from a backup has one revision, if a transaction can hold it
     await keva("delete --prefix app/");
     const { stdout } = await keva("revert app/ --backup - --yes", { stdin: concat(saved) });
     assert.match(stdout, /Reverted 200 keys at revision \d+\.\n/);
+    const { stderr } = await keva("revert gone/ --backup - --yes", { stdin: concat(saved) });
+    assert.match(
+      stderr,
+      /under gone\/, now or at revision \d+; check the name, or go further back/,
+    );
   }));
 
 Deno.test("with a small history, commands warn and print no undo that would fail", () =>

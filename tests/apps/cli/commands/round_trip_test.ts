@@ -68,8 +68,14 @@ test("a filled placeholder is no variable, and takes no other value", async (t) 
     assert.match((await load(stdin)).stderr, /p.tls.cert and the new p.tls cannot be nested/);
   }
   assert.equal((await t.keva("export p --format env")).stdout, "TLS_CERT=c\n");
-  const items = await Array.fromAsync(t.client.list({ values: true }));
-  const prefixes = [{ prefix: utf8("p/"), items: items as never }];
+  const [placeholder, cert] = await Array.fromAsync(t.client.list({ values: true }));
+  const prefixes = [placeholder, cert].map((one) => ({
+    prefix: utf8("p/"),
+    items: [one as never],
+  }));
+  await t.keva("put p/tls/cert d");
+  const reverted = await t.keva(`revert p/tls --to ${cert?.revision} --yes`);
+  assert.match(reverted.stderr, /for the folder, write p.tls\//);
   assert.deepEqual([...keyVariables(prefixes, { allow: [] })], [["TLS_CERT", "c"]]);
 });
 
@@ -79,6 +85,8 @@ test("a placeholder does not empty a mapping that is stored whole", async (t) =>
   assert.match((await load("notes: {}")).stdout, /1 unchanged/);
   assert.match((await load("notes:\n")).stderr, /would lose "a.io.b"; .* write \{\}/);
   assert.deepEqual(await t.stored(), { "p/notes": '{"a.io/b":"c"}' });
+  await load("routes: {/api: {auth: true}}");
+  assert.match((await load("routes: {/api: null}")).stderr, /would lose "auth"/);
 });
 
 test("an import names the keys whose type it changes, and no unclear word changes one", async (t) => {
