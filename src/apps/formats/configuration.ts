@@ -12,7 +12,6 @@ import {
   utf8,
 } from "../../base/mod.ts";
 import {
-  jsonOfStored,
   keptType,
   kindOf,
   type StrictKind,
@@ -29,10 +28,11 @@ import { foldersOf } from "./folders.ts";
 import { needsParts } from "./import_store.ts";
 import { wrongKeyLength } from "./item_line.ts";
 import type { Losses } from "./losses.ts";
-import { droppedMember, exportsAlike, readNested, TREE_FORMATS, writeNested } from "./nested.ts";
+import { exportsAlike, readNested, TREE_FORMATS, writeNested } from "./nested.ts";
 import { type FileOptions, FormatError, type TreeFormat } from "./tree.ts";
 import { variableValue } from "./variable_value.ts";
 import type { App } from "../common/mod.ts";
+import { droppedMember, hasAllOf } from "./whole_mappings.ts";
 
 /** What copying from a web page or a chat leaves in a line, and parsers do not name. */
 const PASTED = [
@@ -88,7 +88,7 @@ export async function readImportSource(
         if (exportsAlike(treeFormat, nameOf(item.key), [stored, item])) return stored;
         checkBareWord(stored, item);
         if (prune) return item;
-        if (jsonOfStored(item) === "{}" && kindOf(stored) === "object") return stored;
+        if (hasAllOf(stored, item)) return stored;
         checkMembersKept(stored, item);
         return item;
       },
@@ -120,12 +120,12 @@ function checkBareWord(stored: TypedBytes, item: SourceItem): void {
 
 /** A mapping in one key is replaced as a whole, so a file with only some members would lose the rest. */
 function checkMembersKept(stored: TypedBytes, item: SourceItem): void {
-  const member = droppedMember([stored, item]);
+  const member = droppedMember(stored, item);
   if (member === undefined) return;
   throw new CommandError(
     `${item.place}: ${printedKey(item.key)} is one value, and would lose ${
       JSON.stringify(member)
-    }; give all of its members, write {} for the whole key to keep them, or delete that key first\nnothing was stored`,
+    }; give all of its members, or delete that key first\nnothing was stored`,
   );
 }
 

@@ -36,22 +36,22 @@ export async function clashesOf(
   });
   const clashes: string[] = [];
   const add = (key: Uint8Array, other: Uint8Array, what: string) =>
-    clashes.push(
-      `${printedKey(key)} and the new ${
-        printedKey(other)
-      } ${what}; delete the former, or with --prune all keys that the file lacks`,
-    );
+    clashes.push(`${printedKey(key)} and the new ${printedKey(other)} ${what}`);
   for (const { key } of stored.filter(({ key }) => !inSource.has(nameOf(key)))) {
     const same = variables.get(variableName(nameOf(key)));
     // Names with other signs, such as texts to translate, are not meant as variables.
     if (same && [key, same].every((one) => /^[\w./-]+$/.test(nameOf(one)))) {
-      add(key, same, "become one variable, which keva run refuses");
+      add(
+        key,
+        same,
+        "become one variable, which keva run refuses; delete the former, or with --prune all keys that the file lacks",
+      );
     }
     const inner = folders.get(nameOf(key));
     const other = inner ?? foldersOf(nameOf(key)).map((one) => values.get(one)).find(Boolean);
     const item = inner && await client.get(key);
     if (other === undefined || (item && isPlaceholder(item))) continue;
-    add(key, other, "cannot be nested in exports and live objects");
+    add(key, other, "cannot be nested in exports and live objects; delete the former");
   }
   return clashes;
 }

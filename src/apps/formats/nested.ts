@@ -152,21 +152,6 @@ function exportedValue(
   return { kind: "string", text: textOf(entry) };
 }
 
-/** The name of a member that the first value has, at any depth, and the second lacks. */
-export function droppedMember(values: readonly [TypedBytes, TypedBytes]): string | undefined {
-  const [before, after] = values.map((one) => typedValue(one)?.tree);
-  return lackedBy(after, before);
-}
-
-function lackedBy(after: Tree | undefined, before: Tree | undefined): string | undefined {
-  if (before?.kind !== "mapping") return undefined;
-  const isNull = after?.kind === "literal" && literalOf(after.text, "yaml")?.kind === "null";
-  if (after?.kind !== "mapping") return isNull ? before.members.keys().next().value : undefined;
-  return before.members.entries().map(([name, { value }]) =>
-    after.members.has(name) ? lackedBy(after.members.get(name)?.value, value) : name
-  ).find((name) => name !== undefined);
-}
-
 /** Whether an export in this format has the same for both values of a key. */
 export function exportsAlike(
   format: TreeFormat,
@@ -211,7 +196,9 @@ function mappingOf(
 }
 
 /** What a stored value stands for, with the syntax of its literals. Undefined if it is text. */
-function typedValue({ value, contentType }: TypedBytes): { tree: Tree; from: Syntax } | undefined {
+export function typedValue(
+  { value, contentType }: TypedBytes,
+): { tree: Tree; from: Syntax } | undefined {
   const from = syntaxOf(contentType);
   const text = from && fromUtf8(value);
   if (!from || !text?.ok) return undefined;

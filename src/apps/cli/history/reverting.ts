@@ -162,9 +162,8 @@ async function checkNoFolder(
 }
 
 /** A name that neither the keys nor the history has is wrong or too old, and must not look reverted. */
-async function checkKnown(
-  { client, target: { key, prefix }, preview, span, revision }: Shown,
-): Promise<void> {
+async function checkKnown(shown: Shown): Promise<void> {
+  const { client, target: { key, prefix }, preview, span, revision } = shown;
   if (preview.all > 0 || preview.isPartlyDone || span.job !== undefined || prefix?.length === 0) {
     return;
   }
@@ -174,6 +173,7 @@ async function checkKnown(
   if (present || !(await client.history({ ...key ? { key } : { prefix }, limit: 1 }).next()).done) {
     return;
   }
+  await checkNoFolder(shown);
   const what = key ? printedKey(key) : `under ${printedKey(prefix as Uint8Array)}`;
   throw new CommandError(
     `there is no key ${what}, now or at revision ${revision}; check the name, or go further back`,

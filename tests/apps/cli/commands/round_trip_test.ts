@@ -65,7 +65,10 @@ test("a filled placeholder is no variable, and takes no other value", async (t) 
   const load = (stdin: string) => t.keva("import --prefix p --format yaml", { stdin });
   for (const stdin of ["tls:\n", "tls: {cert: c}"]) await load(stdin);
   for (const stdin of ["tls: false", "tls: null", "tls: {a.io/b: c}"]) {
-    assert.match((await load(stdin)).stderr, /p.tls.cert and the new p.tls cannot be nested/);
+    assert.match(
+      (await load(stdin)).stderr,
+      /p.tls.cert and the new p.tls cannot be nested .*; delete the former\n/,
+    );
   }
   assert.equal((await t.keva("export p --format env")).stdout, "TLS_CERT=c\n");
   const [placeholder, cert] = await Array.fromAsync(t.client.list({ values: true }));
@@ -79,14 +82,15 @@ test("a filled placeholder is no variable, and takes no other value", async (t) 
   assert.deepEqual([...keyVariables(prefixes, { allow: [] })], [["TLS_CERT", "c"]]);
 });
 
-test("a placeholder does not empty a mapping that is stored whole", async (t) => {
-  const load = (stdin: string) => t.keva("import --prefix p --format yaml", { stdin });
-  await load("notes: {a.io/b: c}");
-  assert.match((await load("notes: {}")).stdout, /1 unchanged/);
-  assert.match((await load("notes:\n")).stderr, /would lose "a.io.b"; .* write \{\}/);
-  assert.deepEqual(await t.stored(), { "p/notes": '{"a.io/b":"c"}' });
-  await load("routes: {/api: {auth: true}}");
-  assert.match((await load("routes: {/api: null}")).stderr, /would lose "auth"/);
+test("a file with a part of a mapping that is stored whole leaves that alone", async (t) => {
+  const load = (value: string) =>
+    t.keva("import --prefix p --format yaml", { stdin: `m: ${value}` });
+  await load("{/api: {auth: true}, /web: 1}");
+  for (const part of ["{}", "", "{/web: 1}", "{/api: {}}", "{/api: null}"]) {
+    assert.match((await load(part)).stdout, /1 unchanged/);
+  }
+  assert.match((await load("{/api: null, /web: 2}")).stderr, /would lose "auth"/);
+  assert.deepEqual(await t.stored(), { "p/m": '{"/api":{"auth":true},"/web":1}' });
 });
 
 test("an import names the keys whose type it changes, and no unclear word changes one", async (t) => {
@@ -109,6 +113,7 @@ test("a revert of a misspelled name fails, and a repeated one does not", async (
   for (const name of ["p/potr", "pp/"]) {
     assert.match((await revert(name)).stderr, /there is no key/);
   }
+  assert.match((await revert("p")).stderr, /for the folder, write p\//);
   for (const name of ["p/port", "p/", "q/", "q/", "q/new"]) {
     assert.equal((await revert(name)).exit, 0);
   }

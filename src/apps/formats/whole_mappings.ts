@@ -1,0 +1,40 @@
+/** Compares a mapping that is stored in one key with the value that a file has for it. */
+
+import { literalOf, type Mapping, type Tree, type TypedBytes } from "../../model/mod.ts";
+import { typedValue } from "./nested.ts";
+import { yaml } from "./yaml.ts";
+
+/** Whether `stored` is a mapping with all that `next` has, as after a base file and its overlay. */
+export function hasAllOf(stored: TypedBytes, next: TypedBytes): boolean {
+  const [whole, part] = [typedValue(stored)?.tree, typedValue(next)?.tree];
+  return whole?.kind === "mapping" && part !== undefined && includes(whole, part);
+}
+
+function includes(whole: Tree | undefined, part: Tree): boolean {
+  const members = membersOf(part);
+  if (whole?.kind !== "mapping") {
+    return whole !== undefined && yaml.inline(whole) === yaml.inline(part);
+  }
+  return members?.entries().every(([name, { value }]) =>
+    includes(whole.members.get(name)?.value, value)
+  ) ?? false;
+}
+
+/** The name of a member that `stored` has, at any depth, and `next` lacks. */
+export function droppedMember(stored: TypedBytes, next: TypedBytes): string | undefined {
+  return lackedBy(typedValue(next)?.tree, typedValue(stored)?.tree);
+}
+
+function lackedBy(after: Tree | undefined, before: Tree | undefined): string | undefined {
+  const members = membersOf(after);
+  if (before?.kind !== "mapping" || members === undefined) return undefined;
+  return before.members.entries().map(([name, { value }]) =>
+    members.has(name) ? lackedBy(members.get(name)?.value, value) : name
+  ).find((name) => name !== undefined);
+}
+
+/** Null counts as a mapping without members. */
+function membersOf(tree: Tree | undefined): Mapping["members"] | undefined {
+  const isNull = tree?.kind === "literal" && literalOf(tree.text, "yaml")?.kind === "null";
+  return isNull ? new Map() : tree?.kind === "mapping" ? tree.members : undefined;
+}
