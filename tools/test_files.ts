@@ -40,6 +40,7 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/e2e/chaos_test.ts": 50,
   "tests/e2e/etcd_tools_test.ts": 50,
   "tests/sim/fixed_seeds_test.ts": 50,
+  "tests/sim/conversion_test.ts": 25,
   "tests/apps/cli/commands/init_test.ts": 50,
   "tests/crash/crash_test.ts": 40,
   "tests/api/server/pools_test.ts": 20,

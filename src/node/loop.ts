@@ -8,7 +8,6 @@
  */
 
 import { ChangeNotifier, err, limits, type Result, sleep, untilDeadline } from "../base/mod.ts";
-import { CHECKPOINT_FORMAT_LEVEL } from "../model/mod.ts";
 import {
   type Command,
   commandBytes,
@@ -79,6 +78,13 @@ export class Loop implements LoopControl {
   // --- Requests ---------------------------------------------------------------------------------
 
   execute(command: Command, deadlineAt: number): Promise<Result<Outcome, Failure>> {
+    if (!this.parts.applier.kv.needsConversion) return this.submit(command, deadlineAt);
+    return this.linearize(deadlineAt).then((done) =>
+      done.ok ? this.submit(command, deadlineAt) : done
+    );
+  }
+
+  submit(command: Command, deadlineAt: number): Promise<Result<Outcome, Failure>> {
     const { raft, serving, writes } = this.parts;
     const submit = (encoded: Uint8Array): Promise<Result<Outcome, Failure>> => {
       if (this.#stopping) return Promise.resolve(err(failures.stopping(raft.leader)));
@@ -128,10 +134,10 @@ export class Loop implements LoopControl {
   }
 
   linearize(deadlineAt: number): Promise<Result<void, Failure>> {
-    const { raft, serving } = this.parts;
+    const { applier, conversion, raft, serving } = this.parts;
     if (this.#stopped) return Promise.resolve(err(failures.stopping(raft.leader)));
-    const failure = serving.inability;
-    return failure === null ? this.catchUp(deadlineAt) : Promise.resolve(err(failure));
+    if (serving.inability !== null) return Promise.resolve(err(serving.inability));
+    return applier.kv.needsConversion ? conversion.untilDone(deadlineAt) : this.catchUp(deadlineAt);
   }
 
   /** Like `linearize`, but also works while this node serves no clients. */
@@ -245,6 +251,7 @@ export class Loop implements LoopControl {
     if (this.#stopped) return;
     this.#handOverIfUnfit();
     parts.priority.tick();
+    parts.conversion.tick();
     parts.reads.expire(now, (isConfirmed) => this.#readFailure(isConfirmed));
     this.#tickStorage(progress);
     // Cluster time is checked and corrected first, because expiry and backups depend on it.
@@ -385,10 +392,6 @@ export class Loop implements LoopControl {
     );
     try {
       await Promise.all([snapshotsClosed, backupsClosed, ...filesClosed]);
-      // At format levels without checkpoints, value files are temporary, so `kv.close` deletes them
-      // now. The next start may be by an older version of Keva, which would never delete them.
-      const { kv } = this.parts.applier;
-      if (kv.level < CHECKPOINT_FORMAT_LEVEL) kv.close();
       await directory.release();
     } finally {
       this.#closed.resolve();

@@ -11,7 +11,7 @@ import {
   type PublicKeyBytes,
   type Result,
 } from "../base/mod.ts";
-import { type Command, type KvState, type Outcome, raiseLevelCommand } from "../state/kv/mod.ts";
+import type { Command, KvState, Outcome } from "../state/kv/mod.ts";
 import type { MemberRegistry } from "../consensus/members/mod.ts";
 import type { KeysByNode, LinkKeyStatus } from "../consensus/peers/mod.ts";
 import {
@@ -91,11 +91,8 @@ export class Node implements Replica {
   }
 
   raiseLevel(level: number, deadlineAt: number): Promise<Result<Outcome, Failure>> {
-    const upgrade = this.#parts.node.planUpgrade?.(this.state, level);
-    return this.execute(
-      raiseLevelCommand(this.state.records("setting"), level, upgrade),
-      deadlineAt,
-    );
+    const { conversion, node } = this.#parts;
+    return conversion.raise(level, deadlineAt, node.planUpgrade?.(this.state, level));
   }
 
   correctTime(deadlineAt: number): Promise<Result<number, string | Failure>> {

@@ -6,7 +6,7 @@
 
 import { err, hex, limits } from "../base/mod.ts";
 import type { Links } from "../consensus/peers/mod.ts";
-import { type Index, Raft } from "../consensus/raft/mod.ts";
+import { type Index, Raft, TERM_ID_BYTES } from "../consensus/raft/mod.ts";
 import { type DataDirectory, describeStorageError, type StorageError } from "../storage/mod.ts";
 import type { NodeStatus } from "../model/wire/mod.ts";
 import { FollowerAdmission } from "./admission/follower.ts";
@@ -17,6 +17,7 @@ import { Applier, type ApplierHooks, type StartState } from "./core/applier.ts";
 import type { ClusterFormatLevel } from "./core/cluster_level.ts";
 import { ClusterView } from "./core/cluster_view.ts";
 import type { LoopControl, NodeContext } from "./core/context.ts";
+import { LevelConversion } from "./core/conversion.ts";
 import { HangDetector } from "./core/hangs.ts";
 import { MemoryReleaseScheduler } from "./core/memory_return.ts";
 import type { NodeOptions } from "./core/options.ts";
@@ -78,7 +79,7 @@ export type Parts = Readonly<ReturnType<typeof createParts>>;
 export function createParts(
   node: NodeOptions,
   opened: OpenedNodeResources,
-  loop: LoopControl & { schedule(): void },
+  loop: LoopControl & { schedule(): void; readonly submit: LoopControl["execute"] },
 ) {
   const { self, ports: { clock, hash, log } } = node;
   const { directory, links, registry, starts, formers, level } = opened;
@@ -87,7 +88,6 @@ export function createParts(
   const isStopped = () => loop.isStopped();
 
   const raft: Raft = createRaft(node, opened, {
-    onElected: () => forks.termId(),
     onLeaderLost: (): boolean => priority.isOutranked,
     onUnreadable: (index, error) => {
       snapshots.replaceLog(index, error);
@@ -153,13 +153,17 @@ export function createParts(
    */
   const onLevelRaised = () => {
     // In a JSON log, the severity takes the field `level`.
-    log.info("level raised", { level: level.min, to: level.min });
-    directory.raiseLevel(level.min);
+    log.info("level raised", { level: level.stored, to: level.stored });
+    directory.raiseLevel(level.stored);
     links.review();
   };
   const cluster = new ClusterView({
     ...context,
     onOwnRequest: (): NodeStatus => collector.probedStatus(),
+  });
+  const conversion = new LevelConversion({
+    ...context,
+    submit: (command, at) => loop.submit(command, at),
   });
   const relay = new Relay({ ...context, cluster });
   const digests = new StateDigestComparer({ ...context, serving });
@@ -223,6 +227,7 @@ export function createParts(
     registry,
     forks,
     serving,
+    conversion,
     epoch: directory.identity.epoch,
     steadyTimeMs: () => time.estimateMs - applier.kv.timeSetting.correctionMs,
     ask: (member) => cluster.check(member),
@@ -277,18 +282,24 @@ export function createParts(
   for (const { file } of [registry, starts]) directory.scrub.keep(file);
   return {
     ...reported,
-    ...{ starts, memory, hangs, cluster, relay, fullDisk, room, timeCorrection, expirer },
+    ...{
+      conversion,
+      starts,
+      memory,
+      hangs,
+      cluster,
+      relay,
+      fullDisk,
+      room,
+      timeCorrection,
+      expirer,
+    },
     ...{ retention, increments, transfers, largeDeletes, historyLimits, replacedValues, admission },
     ...{ followerAdmission, formers, historyIndexer, collector, priority, onLevelRaised },
   };
 }
 
 type RaftEvents = {
-  /**
-   * Called when this node wins an election. Returns a unique id for its term, by which nodes detect
-   * forked logs.
-   */
-  onElected(): Uint8Array;
   /** Returns whether this node should let another one start the election. */
   onLeaderLost(): boolean;
   /** Called when the leader cannot read from disk a log entry that a follower needs. */
@@ -298,7 +309,7 @@ type RaftEvents = {
 function createRaft(
   options: NodeOptions,
   { directory, registry }: OpenedNodeResources,
-  { onElected, onLeaderLost, onUnreadable }: RaftEvents,
+  { onLeaderLost, onUnreadable }: RaftEvents,
 ): Raft {
   const { heartbeatIntervalMs, electionTimeoutMs } = options.timing;
   const heartbeatTicks = Math.round(heartbeatIntervalMs / (electionTimeoutMs / ELECTION_TICKS));
@@ -307,7 +318,7 @@ function createRaft(
     directory: hex(directory.identity.directory),
     hasJoined: registry.hasJoined,
     random: options.ports.random,
-    termId: onElected,
+    termId: () => options.ports.random.bytes(TERM_ID_BYTES),
     isOutranked: onLeaderLost,
     stored: {
       keptBytes: options.storage.logMemoryBytes ??

@@ -71,11 +71,6 @@ type OwnCertificate = Pick<TlsCredentials, "certificate" | "privateKey"> & {
  * jumps.
  */
 const CHECK_INTERVAL_MS = 1_000;
-/**
- * How long to wait before warning that the cluster's data format is too old for a certificate
- * authority. A new cluster raises its format level within this time.
- */
-const LEVEL_WAIT_MS = 5_000;
 const LOCAL_HOSTS = ["localhost", "127.0.0.1", "::1"];
 
 export class ClusterTls implements NodeTlsAuthorityState {
@@ -90,7 +85,6 @@ export class ClusterTls implements NodeTlsAuthorityState {
   #hasServed = false;
   #signing: Promise<void> | undefined;
   #creating: Promise<void> | undefined;
-  #warnOfLevelAt: number | undefined;
   #unfollow: (() => void) | undefined;
 
   private constructor(
@@ -212,14 +206,7 @@ export class ClusterTls implements NodeTlsAuthorityState {
   async #create(): Promise<void> {
     const { ports, replica, log } = this.#options;
     const deadlineAt = ports.clock.now() + limits.requestTimeoutMs;
-    const created = await createAuthority({ ...ports, replica, log }, deadlineAt);
-    if (created.ok || created.error.code !== "upgradeIncomplete") return;
-    this.#warnOfLevelAt ??= ports.clock.now() + LEVEL_WAIT_MS;
-    if (ports.clock.now() < this.#warnOfLevelAt) return;
-    this.#warnOfLevelAt = Infinity;
-    log.warn(
-      'tls.authority has no effect before "keva upgrade finish"; run it on a node without it',
-    );
+    await createAuthority({ ...ports, replica, log }, deadlineAt);
   }
 
   get #isDue(): boolean {

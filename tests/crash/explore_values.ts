@@ -6,7 +6,6 @@
  */
 
 import assert from "node:assert/strict";
-import { CHECKPOINT_FORMAT_LEVEL } from "../../src/model/mod.ts";
 import { cleanFile, finish, historySource, raiseLevelCommand } from "../../src/state/kv/mod.ts";
 import { snapshotName } from "../../src/storage/format/snapshot_file.ts";
 import { EveryRevision, ValueCommands } from "../state/kv/every_revision.ts";
@@ -18,6 +17,7 @@ import { SimDisk } from "../support/sim_disk.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
 import { withLimits } from "../support/with_limits.ts";
 import { crashesOf, type Explored } from "./crashes.ts";
+import { LEVELS } from "../../src/model/mod.ts";
 
 /** The number of processes that run one after another on the same data. */
 const PROCESSES = 4;
@@ -154,7 +154,7 @@ class Exploration {
     if (dice > 5) return true;
     const { snapshots } = stored.directory;
     const isMigrating = snapshots.latest() !== undefined && snapshots.valueFiles().size === 0;
-    const isImage = stored.state.level < CHECKPOINT_FORMAT_LEVEL;
+    const isImage = stored.state.level < LEVELS.min;
     const activity = isImage ? "image" : isMigrating ? "checkpoint after an image" : "checkpoint";
     this.#activity = activity;
     const saving = stored.save({ keepsPrevious: this.#random.chance(1, 2) });
@@ -179,7 +179,7 @@ class Exploration {
   #entry(index: number): EveryRevision["log"][number] {
     const model = this.#model;
     while (model.applied < index) {
-      const level = { 0: 3, [this.#upgradeAt]: CHECKPOINT_FORMAT_LEVEL }[model.applied];
+      const level = { 0: 3, [this.#upgradeAt]: LEVELS.min }[model.applied];
       const raise = level && raiseLevelCommand(model.state.records("setting"), level);
       model.apply(raise || this.#commands.command(), 4_000 * model.applied);
     }

@@ -1,6 +1,6 @@
 /**
- * A cluster of each release is upgraded under load, node by node, then downgraded and upgraded again.
- * The releases are built from the history of this repository.
+ * A cluster of the last release is upgraded under load, node by node, then downgraded and upgraded
+ * again. Those of older releases are stopped for it. The releases are built from the history of this repository.
  */
 
 import assert from "node:assert/strict";
@@ -21,6 +21,8 @@ const AT_A_STOPPING_NODE = /^503 stopping$|^port \d+: .*refused/;
 
 /** The data that a cluster has before its upgrade. */
 const DATA_MIB = Number(Deno.env.get("E2E_UPGRADE_MIB") ?? 1);
+
+const LAST = RELEASES[4].commit;
 
 /** Restarts all nodes with another binary, one after the other. */
 async function moveTo(binary: string, cluster: Cluster, load: Load): Promise<void> {
@@ -49,107 +51,140 @@ async function upgrade(cluster: Cluster, step: "finish" | null, expected: RegExp
 }
 
 /** Saves a backup with the program `saver`, which the program of the nodes must find sound. */
-async function backUpWith(saver: string, cluster: Cluster, target = "a.snap"): Promise<string> {
+async function backUpWith(saver: string, cluster: Cluster): Promise<string> {
   const cwd = cluster.directory;
-  const line = `"$0" backup --endpoints ${cluster.endpoints} ${target}`;
+  const line = `"$0" backup --endpoints ${cluster.endpoints} a.snap`;
   const said = await printed("sh", { args: ["-c", line, saver], cwd });
   await printed(cluster.node("n1").binary, { args: ["backup", "verify", "a.snap"], cwd });
   return said;
 }
 
-for (const { commit, level } of RELEASES) {
+for (const { commit, level } of RELEASES.slice(0, -1)) {
   clusterTest(
-    `a cluster of ${commit} is upgraded, downgraded and upgraded again without losing a write`,
+    `a cluster of ${commit} is stopped and upgraded without losing a write`,
     { needs: releaseNeeds(commit), waitTime: 5 },
     async ({ cluster, random }) => {
-      const { nodes } = cluster;
-      const release = await releasedBinary(commit);
+      const [{ nodes }, n1, release] = [cluster, cluster.node("n1"), await releasedBinary(commit)];
+      const startWith = (binary: string, ...some: typeof nodes) =>
+        some.forEach((node) => Object.assign(node, { binary }).start());
       for (const node of nodes) node.binary = release;
       await cluster.start();
-      const items = new ManyItems(256 * DATA_MIB);
+      const [items, ledger] = [new ManyItems(256 * DATA_MIB), new Ledger()];
       await items.write(await cluster.leader());
-      const ledger = new Ledger();
-      for (const binary of [BINARY, release, BINARY]) {
-        const load = new Load({ nodes, ledger, random, perSecond: 200 });
-        await until("writes", () => load.acknowledgedCount > 50);
-        await moveTo(binary, cluster, load);
-        await load.stop();
-        const failures = load.refused.map(({ node, outcome }) => `${node.name}: ${outcome.why}`);
-        assert.deepEqual(failures.filter((why) => !AT_A_STOPPING_NODE.test(why.slice(4))), []);
-        const digests = (await cluster.settled()).map(({ digest }) => digest);
-        assert.equal(new Set(digests).size, 1, `digests ${digests}`);
+      if (level < LEVELS.min) {
+        await n1.stop();
+        startWith(BINARY, n1);
+        await until("the advice", () => /n\d is too old .* install/.test(n1.running.text));
+        await n1.stop();
+        startWith(release, n1);
+        await n1.ready();
       }
-
-      const last = new Load({ nodes, ledger, random, perSecond: 200 });
-      if (level < LEVELS.max) {
-        await upgrade(
-          cluster,
-          null,
-          RegExp(`has format version ${level}\\.[^]*All nodes have the new version`),
-        );
-        await upgrade(
-          cluster,
-          "finish",
-          RegExp(`^The upgrade is finished: .* version ${LEVELS.max}`),
-        );
-      }
-      await upgrade(
-        cluster,
-        null,
-        RegExp(`has format version ${LEVELS.max}\\.[^]*There is no upgrade to finish`),
-      );
-      const count = last.acknowledgedCount;
-      await until("writes afterwards", () => last.acknowledgedCount > count + 100);
-      await last.stop();
-      assert.deepEqual(last.refused, []);
-      console.log(`writes: ${JSON.stringify(ledger.counts)}`);
-      const statuses = await cluster.settled();
-      assert.equal(new Set(statuses.map(({ digest }) => digest)).size, 1);
+      const load = new Load({ nodes, ledger, random, perSecond: 200 });
+      await until("writes", () => load.acknowledgedCount > 50);
+      for (const node of nodes) await node.stop();
+      await load.stop();
+      startWith(BINARY, ...nodes);
+      await cluster.ready();
+      await upgrade(cluster, null, RegExp(`has format version ${LEVELS.min}\\.`));
+      await upgrade(cluster, "finish", /finished[^]*exit 0$/);
+      assert.equal(new Set((await cluster.settled()).map(({ digest }) => digest)).size, 1);
       for (const node of nodes) {
         assert.deepEqual(await ledger.contradictions((key) => get(node.client, key)), []);
         await items.check(node);
       }
-      // Releases before 0.4.0 save a later format only to standard output.
-      if (commit === RELEASES.at(-1)?.commit) await backUpWith(release, cluster);
-      else if (level > 1) await backUpWith(release, cluster, "- > a.snap");
+      await n1.stop();
+      n1.binary = release;
+      assert.equal((await n1.start().end()).code, 1);
+      assert.match(n1.running.text, /newer/);
     },
   );
 }
 
-for (const { commit } of RELEASES.filter(({ level }) => level < LEVELS.max)) {
-  clusterTest(
-    `an upgrade is finished only with all nodes, and ${commit} refuses the data afterwards`,
-    { needs: releaseNeeds(commit) },
-    async ({ cluster }) => {
-      const n3 = cluster.node("n3");
-      const release = await releasedBinary(commit);
-      n3.binary = release;
-      await cluster.start();
-      await upgrade(
-        cluster,
-        "finish",
-        RegExp(`n3 still has a version that cannot read [^]* version ${LEVELS.max}[^]*exit 1$`),
-      );
-      await n3.stop();
-      await upgrade(cluster, "finish", /n3 cannot be reached, and may be older[^]*exit 1$/);
-      n3.binary = BINARY;
-      n3.start();
-      await n3.ready();
-      await upgrade(cluster, "finish", /finished[^]*exit 0$/);
+clusterTest(
+  `a cluster of ${LAST} is upgraded, downgraded and upgraded again without losing a write`,
+  { needs: releaseNeeds(LAST), waitTime: 5 },
+  async ({ cluster, random }) => {
+    const { nodes } = cluster;
+    const release = await releasedBinary(LAST);
+    for (const node of nodes) node.binary = release;
+    await cluster.start();
+    const items = new ManyItems(256 * DATA_MIB);
+    await items.write(await cluster.leader());
+    const ledger = new Ledger();
+    for (const binary of [BINARY, release, BINARY]) {
+      const load = new Load({ nodes, ledger, random, perSecond: 200 });
+      await until("writes", () => load.acknowledgedCount > 50);
+      await moveTo(binary, cluster, load);
+      await load.stop();
+      const failures = load.refused.map(({ node, outcome }) => `${node.name}: ${outcome.why}`);
+      assert.deepEqual(failures.filter((why) => !AT_A_STOPPING_NODE.test(why.slice(4))), []);
+      const digests = (await cluster.settled()).map(({ digest }) => digest);
+      assert.equal(new Set(digests).size, 1, `digests ${digests}`);
+    }
 
-      await n3.stop();
-      n3.binary = release;
-      const { code } = await n3.start().end();
-      assert.equal(code, 1);
-      const reasons = n3.running.lines.filter((line) => /newer/.test(line));
-      assert.equal(reasons.length, 1, n3.running.text);
-      console.log(reasons[0]);
-      n3.binary = BINARY;
-      n3.start();
-      await n3.ready();
-    },
-  );
-}
+    const last = new Load({ nodes, ledger, random, perSecond: 200 });
+    await upgrade(
+      cluster,
+      null,
+      RegExp(`has format version ${LEVELS.min}\\.[^]*All nodes have the new version`),
+    );
+    await upgrade(
+      cluster,
+      "finish",
+      RegExp(`^The upgrade is finished: .* version ${LEVELS.max}`),
+    );
+    await upgrade(
+      cluster,
+      null,
+      RegExp(`has format version ${LEVELS.max}\\.[^]*There is no upgrade to finish`),
+    );
+    const count = last.acknowledgedCount;
+    await until("writes afterwards", () => last.acknowledgedCount > count + 100);
+    await last.stop();
+    assert.deepEqual(last.refused, []);
+    console.log(`writes: ${JSON.stringify(ledger.counts)}`);
+    const statuses = await cluster.settled();
+    assert.equal(new Set(statuses.map(({ digest }) => digest)).size, 1);
+    for (const node of nodes) {
+      assert.deepEqual(await ledger.contradictions((key) => get(node.client, key)), []);
+      await items.check(node);
+    }
+    await backUpWith(release, cluster);
+  },
+);
+
+clusterTest(
+  `an upgrade is finished only with all nodes, and ${LAST} refuses the data afterwards`,
+  { needs: releaseNeeds(LAST) },
+  async ({ cluster }) => {
+    const n3 = cluster.node("n3");
+    const release = await releasedBinary(LAST);
+    n3.binary = release;
+    await cluster.start();
+    await upgrade(
+      cluster,
+      "finish",
+      RegExp(`n3 still has a version that cannot read [^]* version ${LEVELS.max}[^]*exit 1$`),
+    );
+    await n3.stop();
+    await upgrade(cluster, "finish", /n3 cannot be reached, and may be older[^]*exit 1$/);
+    n3.binary = BINARY;
+    n3.start();
+    await n3.ready();
+    await upgrade(cluster, "finish", /finished[^]*exit 0$/);
+
+    await n3.stop();
+    n3.binary = release;
+    const { code } = await n3.start().end();
+    assert.equal(code, 1);
+    const reasons = n3.running.lines.filter((line) => /newer/.test(line));
+    assert.equal(reasons.length, 1, n3.running.text);
+    console.log(reasons[0]);
+    n3.binary = BINARY;
+    n3.start();
+    await n3.ready();
+  },
+);
 
 clusterTest(
   "keva backup works against a cluster with the next format version",
@@ -169,8 +204,6 @@ clusterTest(
     assert.match(await backUpWith(BINARY, cluster), version);
   },
 );
-
-const LAST = RELEASES[4].commit;
 
 clusterTest(
   `clients of an empty policy notice nothing of an upgrade from ${LAST}`,

@@ -111,24 +111,6 @@ Deno.test("a node with a wildcard address takes the one in the member registry",
   assert.equal(own().hosts?.[0], "moved.example.com");
 });
 
-Deno.test("below level 3 a node writes nothing, is not ready, and says what to do", async () => {
-  const { start, clock, log, disk, issuer } = machine();
-  const replica = new FakeReplica();
-  await replica.raiseLevel(2, 0);
-  const { service, own } = await start(replica);
-  await clock.advance(20_000);
-  assert.deepEqual([replica.commands.length, disk.list("/data")], [1, []]);
-  for (const answer of [await service.ready(), service.authority.show()]) {
-    assert.ok(!answer.ok && answer.error.code === "authorityPending");
-    assert.match(answer.error.detail, /keva upgrade finish/);
-  }
-  assert.equal(log.lines.filter(({ event }) => /keva upgrade finish/.test(event)).length, 1);
-  await replica.raiseLevel(3, 0);
-  await clock.advance(2_000);
-  valueOf(await service.ready());
-  assert.equal(own().issuer, issuer());
-});
-
 Deno.test("the certificate is renewed when a third is left, and after jumps of the clock", async () => {
   const { start, clock } = machine();
   const { own, used } = await start(await newCluster());

@@ -236,9 +236,6 @@ export function drawSwarm(seed: number): Swarm {
       ),
     );
   const scenario = weighted(SCENARIOS);
-  const oldLevel = random.chance(3, 4)
-    ? LEVELS.max - 1
-    : random.between(LEVELS.min, LEVELS.max - 2);
   const isNewest = random.chance(4, 5);
   const quiet = random.chance(QUIET_PERCENT, 100);
   const hasSmallDisks = isNewest && !quiet && scenario === "mixed" && random.chance(1, 10);
@@ -272,7 +269,7 @@ export function drawSwarm(seed: number): Swarm {
     seed,
     scenario,
     trial,
-    level: isNewest ? LEVELS.max : oldLevel,
+    level: isNewest ? LEVELS.max : LEVELS.min,
     oldNodes: isNewest ? 0 : pick([1, 2, 7]),
     disturbsFounding: random.chance(1, 8),
     hasSmallDisks,

@@ -1,7 +1,6 @@
 /** A data directory with two checkpoints, which together have every kind of block that they add. */
 
 import { utf8 } from "../../src/base/mod.ts";
-import { CHECKPOINT_FORMAT_LEVEL } from "../../src/model/mod.ts";
 import { type Command, type Mutation, raiseLevelCommand } from "../../src/state/kv/mod.ts";
 import { EveryRevision } from "../state/kv/every_revision.ts";
 import { SimDisk } from "../support/sim_disk.ts";
@@ -22,7 +21,7 @@ function write(...mutations: Mutation[]): Command {
 /** Each list is followed by a checkpoint. The last entry takes two blocks of the history. */
 const COMMANDS: readonly (readonly Command[])[] = [
   [
-    raiseLevelCommand([], CHECKPOINT_FORMAT_LEVEL),
+    raiseLevelCommand([], 4),
     write(put("colour", "a very dark red", { contentType: "text/plain" }), put("empty", "")),
     write(put("brief", "expires soon", { lifetime: { afterMs: 5_000 } })),
   ],

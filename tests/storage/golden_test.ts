@@ -6,7 +6,7 @@
 
 import assert from "node:assert/strict";
 import { hex, utf8 } from "../../src/base/mod.ts";
-import { CHECKPOINT_FORMAT_LEVEL, LEVELS } from "../../src/model/mod.ts";
+import { FIRST_LEVEL, LEVELS } from "../../src/model/mod.ts";
 import { inspectDirectory } from "../../src/storage/mod.ts";
 import { UPDATE } from "../support/golden.ts";
 import { SimDisk } from "../support/sim_disk.ts";
@@ -83,7 +83,7 @@ function fromLines(text: string): Uint8Array {
   return Uint8Array.from(digits, (pair) => parseInt(pair, 16));
 }
 
-for (let level = LEVELS.min; level <= LEVELS.max; level++) {
+for (let level = FIRST_LEVEL; level <= LEVELS.max; level++) {
   Deno.test(`storage writes the golden bytes of version ${level}`, async () => {
     const { disk } = await build(level);
     assert.deepEqual(disk.list("data/wal").length, 3, "two segments and the reserve");
@@ -127,7 +127,7 @@ function checkpointFiles(disk: SimDisk): string[] {
 }
 
 function checkpointUrl(path: string): URL {
-  return urlOf(`checkpoints/${path.split("/").at(-1)}.hex`, CHECKPOINT_FORMAT_LEVEL);
+  return urlOf(`checkpoints/${path.split("/").at(-1)}.hex`, 4);
 }
 
 Deno.test("checkpoints, values and the history have the golden bytes of version 4", async () => {
@@ -137,7 +137,7 @@ Deno.test("checkpoints, values and the history have the golden bytes of version 
     const actual = asLines(disk.read(`data/${path}`, 1e9));
     assert.equal(actual, fixture(checkpointUrl(path), actual), path);
   }
-  const folder = urlOf("checkpoints", CHECKPOINT_FORMAT_LEVEL);
+  const folder = urlOf("checkpoints", 4);
   assert.equal(paths.length, [...Deno.readDirSync(folder)].length);
 });
 

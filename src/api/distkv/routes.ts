@@ -5,8 +5,7 @@
 
 import * as z from "zod";
 import { EMPTY, err, fromUtf8, ok, type Result, utf8 } from "../../base/mod.ts";
-import { REPLAYED_HEADER_FORMAT_LEVEL } from "../../model/mod.ts";
-import type { Service, StepRequest, WriteAnswer } from "../service/mod.ts";
+import type { StepRequest, WriteAnswer } from "../service/mod.ts";
 import { defineRoute, mapOk, type Parsed } from "../http/define_route.ts";
 import { refusal } from "../http/errors.ts";
 import { idempotencyHeader } from "../http/idempotency.ts";
@@ -74,7 +73,7 @@ export const distkvRoutes: readonly Route[] = [
     ],
     async run({ service, caller, body: steps, options }) {
       const answer = await service.transact(caller, { checks: [], steps, elseSteps: [] }, options);
-      return mapOk(answer, (written) => done(written, service));
+      return mapOk(answer, done);
     },
   }),
   defineRoute({
@@ -89,17 +88,12 @@ export const distkvRoutes: readonly Route[] = [
     responses: success("It is not there any more.", TEXT_CONTENT),
     errors: [...WRITE_ERRORS, ...IDEMPOTENCY_ERRORS, "badTarget", "keyEmpty", "keyTooLong"],
     run: async ({ service, caller, key, options }) =>
-      mapOk(await service.delete(caller, key, options), (written) => done(written, service)),
+      mapOk(await service.delete(caller, key, options), done),
   }),
 ];
 
-/**
- * Builds the response to a write. A replayed write gets the header `Idempotency-Replayed`, except
- * at format level 1, where the cluster may have older nodes that do not send it on these routes.
- */
-function done({ replayed }: WriteAnswer, { level }: Service): Response {
-  const isReplayed = replayed === true && level >= REPLAYED_HEADER_FORMAT_LEVEL;
-  return isReplayed ? { ...DONE, headers: { ...DONE.headers, [REPLAYED_HEADER]: "true" } } : DONE;
+function done({ replayed }: WriteAnswer): Response {
+  return replayed ? { ...DONE, headers: { ...DONE.headers, [REPLAYED_HEADER]: "true" } } : DONE;
 }
 
 const NO_TEXT = refusal(

@@ -11,11 +11,7 @@ import {
   type Result,
   sleep,
 } from "../../base/mod.ts";
-import {
-  AUTHOR_FORMAT_LEVEL,
-  ETCD_API_FORMAT_LEVEL,
-  SHARING_FORMAT_LEVEL,
-} from "../../model/mod.ts";
+import { type Feature, hasFeature } from "../../model/mod.ts";
 import {
   type Action,
   actionKindOf,
@@ -130,22 +126,10 @@ export class Commands {
     return { ...turns, isCallerGone: () => this.#clock.now() > goneAt };
   }
 
-  hasLevel(level: number): boolean {
-    return this.#replica.state.level >= level;
-  }
-
-  /**
-   * Catches up with the cluster, and returns an error if its format level is below `level`. A new
-   * cluster raises its level a moment after its first election, so the check waits for that.
-   */
-  async checkLevel(level: number, deadlineAt: number): Promise<ServiceError | null> {
-    while (true) {
-      const isNew = !this.hasLevel(level) && this.#replica.origin === null;
-      const failed = await linearize(this.#replica, deadlineAt);
-      if (failed !== null || this.hasLevel(level)) return failed;
-      if (!isNew || this.#clock.now() + RETRY_MS >= deadlineAt) return UPGRADE_INCOMPLETE;
-      await sleep(this.#clock, RETRY_MS);
-    }
+  /** Catches up with the cluster, and returns an error if its format level lacks `feature`. */
+  async checkFeature(feature: Feature, deadlineAt: number): Promise<ServiceError | null> {
+    const failed = await linearize(this.#replica, deadlineAt);
+    return failed ?? (hasFeature(this.#replica.state, feature) ? null : UPGRADE_INCOMPLETE);
   }
 
   /**
@@ -173,8 +157,7 @@ export class Commands {
       if (job === undefined) {
         return err(refusal("parameterInvalid", "A job is eight hexadecimal digits."));
       }
-      const author = joinAuthor(this.#authorOf(caller, command), job);
-      if (this.hasLevel(AUTHOR_FORMAT_LEVEL)) named = { ...named, author };
+      named = { ...named, author: joinAuthor(this.#authorOf(caller, command), job) };
     }
     // Authentication may have been switched on while this node was down.
     if (!this.#hasCaughtUp && (caller.name !== null || this.#access.guarded)) {
@@ -283,8 +266,7 @@ export class Commands {
 
   /** The name that the history keeps. Renewals are frequent and change no item, so they have none. */
   #authorOf({ name, shortName }: Caller, command: Command): string | null {
-    if (name === null || !this.hasLevel(AUTHOR_FORMAT_LEVEL)) return null;
-    if (actionKindOf(command) === "renew") return null;
+    if (name === null || actionKindOf(command) === "renew") return null;
     return name.length > AUTHOR_LENGTH_MAX ? shortName ?? name.slice(0, AUTHOR_LENGTH_MAX) : name;
   }
 
@@ -293,7 +275,7 @@ export class Commands {
     const isGrant = actionKindOf(command) === "grant";
     if (!isGrant && (caller.name === null || leasesNamedBy(command).length === 0)) return null;
     const account = accountOf(caller);
-    if (!this.hasLevel(SHARING_FORMAT_LEVEL) || account === NO_ACCOUNT) return null;
+    if (account === NO_ACCOUNT) return null;
     const access = this.#access;
     if (!isGrant && access.checkRange(caller, "write", ALL_KEYS) === null) return null;
     const isAdmin = isGrant && caller.name !== null && access.check(caller, "admin") === null;
@@ -305,7 +287,7 @@ export class Commands {
     const { state } = this.#replica;
     if (reason === "quotaExceeded") return clusterQuotaRefusal(command, state);
     if (reason === "prefixQuotaExceeded") return prefixQuotaRefusal(command, state);
-    return reason === "leasesFull" && this.hasLevel(SHARING_FORMAT_LEVEL)
+    return reason === "leasesFull"
       ? refusal("leaseLimit", state.leases.pool.shortageFor(accountOf(caller)))
       : REFUSALS[reason];
   }
@@ -320,10 +302,6 @@ export class Commands {
     options: CommandOptions,
   ): Answer<WriteAnswer & { readonly result: ActionResult }> {
     const deadlineAt = this.deadline(options);
-    const refused = this.hasLevel(ETCD_API_FORMAT_LEVEL)
-      ? null
-      : await this.checkLevel(ETCD_API_FORMAT_LEVEL, deadlineAt) ?? permission.check();
-    if (refused !== null) return err(refused);
     let mayHaveHappened = false;
     let fullSince: number | undefined;
     while (true) {

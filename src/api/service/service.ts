@@ -14,7 +14,7 @@ import {
   Pool,
   type Result,
 } from "../../base/mod.ts";
-import { ETCD_API_FORMAT_LEVEL, healthProblemOf, type StrictKind } from "../../model/mod.ts";
+import { hasFeature, healthProblemOf, type StrictKind } from "../../model/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import {
   type Check,
@@ -22,7 +22,6 @@ import {
   type KeyMutation,
   type KeyValue,
   type PutRequest,
-  requiredLevel,
   type Revision,
   withValue,
 } from "../../state/kv/mod.ts";
@@ -80,8 +79,8 @@ import { ReadinessWatch } from "./watch/readiness_watch.ts";
 import { type ItemStream, streamOf } from "./kv/item_stream.ts";
 import { RangeReader, valueBytesOf } from "./kv/range_reader.ts";
 import {
-  appendSizeLimitsToTry,
   checkTransaction,
+  formerAppendLimit,
   revealsValues,
   stepFailedError,
   type TransactAnswer,
@@ -323,11 +322,6 @@ export class Service {
     return !this.#access.readable(nobody, "read").ok;
   }
 
-  /** The cluster's format level: the version of the format of its log, files and messages. */
-  get level(): number {
-    return this.#replica.state.level;
-  }
-
   /** The fields for the header of each response of etcd's API. They reveal nothing about keys. */
   get position(): Pick<Replica, "id" | "origin" | "term"> & { readonly revision: Revision } {
     const { id, origin, term } = this.#replica;
@@ -464,10 +458,7 @@ export class Service {
     const refused = checkKey(key) ?? this.#access.check(caller, "write", key) ??
       checkValue(value, this.valueBytesMax) ?? checkContentType(contentType) ??
       checkLifetime(lifetime) ??
-      (lifetime && "lease" in lifetime
-        ? await this.#checkLease(caller, lifetime.lease, options) ??
-          this.#checkWrite(caller, request)
-        : null);
+      (lifetime && "lease" in lifetime ? this.leases.checkItems(caller, lifetime.lease) : null);
     if (refused !== null) return err(refused);
     const put = { kind: "put", key, value, valueRoomBytes, contentType, keepsType } as const;
     const written = await this.#write(caller, lifetime ? { ...put, lifetime } : put, options);
@@ -523,9 +514,14 @@ export class Service {
     const invalid = check();
     if (invalid !== null) return err(invalid);
     const transaction = transactionOf(request, valueBytesMax);
-    const level = requiredLevel(transaction);
+    const { checks, steps, elseSteps } = transaction;
+    const isLarge =
+      checks.length + steps.length + elseSteps.length > limits.operationsPerLargeCommandMax;
+    const mayBeEarly = isLarge && !hasFeature(this.#replica.state, "largeTransactions");
     const refused =
-      (level > this.level ? await commands.checkLevel(level, deadlineAt) ?? check() : null) ??
+      (mayBeEarly
+        ? await commands.checkFeature("largeTransactions", deadlineAt) ?? check()
+        : null) ??
         (isGuarded ? await linearize(this.#replica, deadlineAt) ?? permission.recheck() : null);
     if (refused !== null) return err(refused);
     if (this.#hasNoKeys(caller, request)) {
@@ -542,14 +538,10 @@ export class Service {
         bytesMax === valueBytesMax ? transaction : transactionOf(request, bytesMax),
         commands.until(deadlineAt, options),
       );
-    const [appendBytesMax, otherBytesMax] = appendSizeLimitsToTry(
-      request,
-      valueBytesMax,
-      this.level,
-    );
-    let executed = await execute(appendBytesMax);
-    if (!executed.ok && executed.error.code === "idempotencyKeyReused" && otherBytesMax) {
-      executed = await execute(otherBytesMax);
+    let executed = await execute(valueBytesMax);
+    if (!executed.ok && executed.error.code === "idempotencyKeyReused") {
+      const formerBytesMax = formerAppendLimit(request, valueBytesMax);
+      if (formerBytesMax) executed = await execute(formerBytesMax);
     }
     if (!executed.ok) return executed;
     const denied = isGuarded ? permission.recheck() : null;
@@ -557,7 +549,7 @@ export class Service {
     const { outcome, replayed } = executed.value;
     if (outcome.kind === "transactionApplied") return ok({ ...outcome, ...replayed });
     assert(outcome.kind === "stepFailed", "a transaction is done or cannot be");
-    return err({ ...stepFailedError(outcome, request, appendBytesMax), ...replayed });
+    return err({ ...stepFailedError(outcome, request, valueBytesMax), ...replayed });
   }
 
   /**
@@ -671,18 +663,6 @@ export class Service {
     const reader = new RangeReader(state, revision, this.turnsOf(caller));
     if (revision < state.applied) reader.readsSince = this.#access.readsSince(caller);
     return ok(reader);
-  }
-
-  async #checkLease(
-    caller: Caller,
-    lease: bigint,
-    options: RequestOptions,
-  ): Promise<ServiceError | null> {
-    const commands = this.#commands;
-    return this.leases.checkItems(caller, lease) ??
-      (commands.hasLevel(ETCD_API_FORMAT_LEVEL)
-        ? null
-        : await commands.checkLevel(ETCD_API_FORMAT_LEVEL, commands.deadline(options)));
   }
 
   #checkWrite(

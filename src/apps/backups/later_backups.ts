@@ -18,7 +18,7 @@ import {
   unpackBackup,
 } from "../../storage/backup/mod.ts";
 import { bytesEqual, CommandError, hex, ignoreDiskError, ok, type Result } from "../../base/mod.ts";
-import { type BackupLocation, SETTINGS_FORMAT_LEVEL } from "../../model/mod.ts";
+import type { BackupLocation } from "../../model/mod.ts";
 import { directoryOf } from "../../server/host/mod.ts";
 import type { RecordSource } from "../../state/kv/mod.ts";
 import {
@@ -104,7 +104,7 @@ export async function revocationsAfter(
     const before = new RecordSet(content.records);
     const restored = { records: new RecordSet(before), level: content.head.level, hash };
     const notes = states.flatMap((later) => {
-      if (restored.level >= SETTINGS_FORMAT_LEVEL) keepRecipients(restored.records, later);
+      keepRecipients(restored.records, later);
       return keepRevocations(restored, later);
     });
     return {

@@ -13,7 +13,7 @@ import {
 } from "../../model/access/mod.ts";
 import { RECIPIENTS, type RecordSet, storedRecipients } from "../../storage/backup/mod.ts";
 import { assert, bytesEqual, type Hash } from "../../base/mod.ts";
-import { IDENTITY_FORMAT_LEVEL } from "../../model/mod.ts";
+import { hasFeature } from "../../model/mod.ts";
 import { CERTIFICATE_RECORD_PREFIX } from "../../consensus/members/mod.ts";
 import { type RecordSource, type StateRecord, storedFormatLevel } from "../../state/kv/mod.ts";
 import {
@@ -48,7 +48,8 @@ type Restored = { readonly records: RecordSet; readonly level: number; readonly 
 export function keepRevocations(restored: Restored, later: LaterState): string[] {
   const { records, level } = restored;
   const hadRules = RULES.names(records).length > 0;
-  const isOpenIfEmpty = level < IDENTITY_FORMAT_LEVEL && ENFORCEMENT.get(records) === undefined;
+  const isOpenIfEmpty = !hasFeature({ level }, "identities") &&
+    ENFORCEMENT.get(records) === undefined;
   const isEnforcedLater = !ENFORCEMENT.get(records) && ENFORCEMENT.get(later.records) === true;
   const isClosedLater = isOpenIfEmpty && !allowsEverything(later.records);
   // In an open cluster, the rules that came later have taken away all that they do not grant.
@@ -67,7 +68,7 @@ export function keepRevocations(restored: Restored, later: LaterState): string[]
   ) {
     notes.push(...keepFullAccess(restored, holders.difference(ended)));
   }
-  if (level >= IDENTITY_FORMAT_LEVEL) endNames(records, later);
+  if (hasFeature(restored, "identities")) endNames(records, later);
   if (takeNewer(records, later.records.record("setting", AUTHORITY.name), "replace")) {
     notes.push("the CA is the later one");
   }
@@ -111,7 +112,7 @@ function allowsEverything(records: RecordSource): boolean {
     return rules.every((rule) => deniedSubject(rule) === undefined) && !hasRevokedName(records);
   }
   const level = storedFormatLevel({ get: (kind, name) => records.record(kind, name) });
-  return level < IDENTITY_FORMAT_LEVEL && rules.length === 0 && !ENFORCEMENT.get(records);
+  return !hasFeature({ level }, "identities") && rules.length === 0 && !ENFORCEMENT.get(records);
 }
 
 /** Such a name may be from another CA, which no record shows. */

@@ -2,15 +2,14 @@
  * What nodes without a link ask and answer each other, in calls (`peers/call.ts`).
  *
  * ```
- * introduction  kind u8 (1), location, flag u8, registry if the flag is 1; between nodes that
- *               support format level 4 perhaps the history, and then perhaps a receipt
+ * introduction  kind u8 (1), location, flag u8, registry if the flag is 1; perhaps the history, and
+ *               then perhaps a receipt
  * receipt       number u64, proof (32 bytes)
- * application   kind u8 (2), secret (32 bytes), spare u8, location, keys, version; to a member that
- *               supports level 3 perhaps the quota u64; then to one that supports level 4 perhaps
- *               the quota u64 and the quota for keys u64 at that level
+ * application   kind u8 (2), secret (32 bytes), spare u8, location, keys, version; perhaps the quota
+ *               u64; then perhaps the quota u64 that replaces it, and the quota for keys u64
  * admission     kind u8 (3), registry
  * refusal       kind u8 (4), final u8, reason
- * conflict      kind u8 (5), what u8 (0: name, 1: address), reason; from level 3 on
+ * conflict      kind u8 (5), what u8 (0: name, 1: address), reason
  * ```
  */
 
@@ -54,9 +53,7 @@ export type Application = Pick<RegistryEntry, "location" | "keys" | "version"> &
   readonly kind: "application";
   readonly secret: Uint8Array;
   readonly isSpare: boolean;
-  /** The quota of the joining node at format level 3, and its quotas from level 4 on. */
-  readonly quotaBytes?: number | undefined;
-  readonly quotas?: { readonly bytes: number; readonly keyBytes: number } | undefined;
+  readonly quota?: { readonly bytes: number; readonly keyBytes?: number } | undefined;
 };
 
 /** What a joining node must change to be admitted, because a member already uses it. */
@@ -87,9 +84,9 @@ export function encodeMemberRpc(message: MemberRpcMessage): Uint8Array {
     case "application":
       writeLocation(writer.raw(message.secret).u8(Number(message.isSpare)), message.location);
       writeKeys(writer, message.keys).text(message.version);
-      if (message.quotaBytes === undefined) return writer.finish();
-      writer.u64(message.quotaBytes);
-      if (message.quotas) writer.u64(message.quotas.bytes).u64(message.quotas.keyBytes);
+      if (message.quota === undefined) return writer.finish();
+      writer.u64(message.quota.bytes);
+      if (message.quota.keyBytes) writer.u64(message.quota.bytes).u64(message.quota.keyBytes);
       return writer.finish();
     case "admission":
       return writeRegistry(writer, message.registry).finish();
@@ -133,8 +130,8 @@ function readCall(reader: ByteReader): MemberRpcMessage {
         location: readLocation(reader),
         keys: readKeys(reader),
         version: reader.text(),
-        ...reader.remaining > 0 && { quotaBytes: reader.u64() },
-        ...reader.remaining > 0 && { quotas: { bytes: reader.u64(), keyBytes: reader.u64() } },
+        ...reader.remaining > 0 && { quota: { bytes: reader.u64() } },
+        ...reader.remaining > 0 && { quota: { bytes: reader.u64(), keyBytes: reader.u64() } },
       };
     case KINDS.admission:
       return { kind: "admission", registry: readRegistry(reader) };

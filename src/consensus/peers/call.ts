@@ -39,9 +39,6 @@ export type ReceivedCall = Member & {
 /** Why a one-off request failed. `isRefused`: the nodes differ in cluster or format level. */
 export type CallError = { readonly reason: string; readonly isRefused: boolean };
 
-/** The body of a request, or a function that makes it for the receiver's highest format level. */
-export type CallRequest = Uint8Array | ((levelMax: number) => Uint8Array);
-
 type Side = {
   readonly ports: Pick<LinkDependencies, "clock" | "hash">;
   readonly self: SelfIdentity;
@@ -51,7 +48,7 @@ type Side = {
 export async function call(
   { ports, self }: Side,
   dialed: PeerConnection,
-  request: CallRequest,
+  request: Uint8Array,
 ): Promise<Result<ReceivedCall, CallError>> {
   const stream = new FrameStream(dialed.connection, ports, limits.callBytesMax);
   let isRefused = false;
@@ -63,8 +60,7 @@ export async function call(
     return decodeWelcomeOrRefusal(frame.value);
   });
   const answer = !welcome.ok ? welcome : await stream.withDeadline(async () => {
-    const body = typeof request === "function" ? request(welcome.value.levels.max) : request;
-    await stream.write(encodeFrame(ports.hash, BODY, body));
+    await stream.write(encodeFrame(ports.hash, BODY, request));
     return await receive(stream, welcome.value, dialed);
   }, limits.callTimeoutMs);
   dialed.connection.close();

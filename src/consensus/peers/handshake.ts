@@ -27,7 +27,7 @@ import {
   type Result,
   utf8,
 } from "../../base/mod.ts";
-import { type Levels, PROCESS_ID_FORMAT_LEVEL } from "../../model/mod.ts";
+import type { Levels } from "../../model/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
 import { encodeFrame, type Frame } from "./frame.ts";
 
@@ -36,6 +36,8 @@ const ID_BYTES = 16;
 /** `parseRemoteReason` recognises these words. */
 const NAMESAKE = "claims the identity of this node";
 const SHOWN_CHARACTERS_MAX = 64;
+/** Nodes of older releases must understand a greeting far enough to refuse it with a reason. */
+const PROCESS_FROM_LEVEL = 3;
 const HELLO = 1;
 const WELCOME = 2;
 const REFUSAL = 3;
@@ -140,7 +142,7 @@ export function checkGreeting(greeting: Greeting, self: SelfIdentity): Result<vo
 }
 
 function tooOld(name: string, level: { supports: number; needed: number }): string {
-  return `the version of Keva on ${name} is too old for this cluster, which has format version ` +
+  return `the version of Keva on ${name} is too old for this cluster, which needs format version ` +
     `${level.needed}, while ${name} supports ${level.supports}: install the version of the others`;
 }
 
@@ -154,7 +156,7 @@ function encodeGreeting(hash: Hash, kind: number, self: SelfIdentity, to: NodeId
   assert(self.cluster.length === ID_BYTES && self.directory.length === ID_BYTES, "ids of 16 bytes");
   const body = new ByteWriter().raw(MAGIC).u16(self.levels.min).u16(self.levels.max);
   body.raw(self.cluster).text(self.id).text(to).raw(self.directory).u64(self.boot);
-  if (self.levels.min >= PROCESS_ID_FORMAT_LEVEL) body.u32(self.process ?? 0);
+  if (self.levels.min >= PROCESS_FROM_LEVEL) body.u32(self.process ?? 0);
   return encodeFrame(hash, kind, body.finish());
 }
 
@@ -168,6 +170,6 @@ function readGreeting(reader: ByteReader): Greeting {
     directory: reader.raw(ID_BYTES),
     boot: reader.u64(),
   };
-  const process = greeting.levels.min >= PROCESS_ID_FORMAT_LEVEL ? reader.u32() : 0;
+  const process = greeting.levels.min >= PROCESS_FROM_LEVEL ? reader.u32() : 0;
   return process === 0 ? greeting : { ...greeting, process };
 }

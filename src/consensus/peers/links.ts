@@ -15,12 +15,7 @@ import {
 } from "../../base/mod.ts";
 import { parseRemoteReason } from "../../model/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
-import {
-  call,
-  type CallRequest,
-  type PreRestoreClusterOptions,
-  type ReceivedCall,
-} from "./call.ts";
+import { call, type PreRestoreClusterOptions, type ReceivedCall } from "./call.ts";
 import type { Greeting, SelfIdentity } from "./handshake.ts";
 import {
   duplicateProcessRefusal,
@@ -183,7 +178,7 @@ export class Links {
   /** Sends one request to `address`, where one of `peers` is expected. Never rejects. */
   async call(
     { peers, address, self = this.#options.self }: CallTarget,
-    request: CallRequest,
+    request: Uint8Array,
   ): Promise<Result<ReceivedCall, string>> {
     let dialed: PeerConnection;
     try {

@@ -7,7 +7,7 @@
  * Invariants: numbered P1… in the files that maintain them; no input from the network throws.
  */
 
-export { answerCall, call, type CallRequest, type ReceivedCall } from "./call.ts";
+export { answerCall, call, type ReceivedCall } from "./call.ts";
 export type { SelfIdentity } from "./handshake.ts";
 export {
   type CallTarget,

@@ -65,10 +65,10 @@ export type StatusReply = {
   readonly status: Uint8Array;
 };
 
-/** A hash of the sender's state after the entry at `index`. It needs format level 2. */
+/** A hash of the sender's state after the entry at `index`. */
 export type StateDigest = { readonly index: Index; readonly digest: string };
 
-/** Asks the leader for a snapshot of at least this index. It needs format level 2. */
+/** Asks the leader for a snapshot of at least this index. */
 export type LeaderSnapshotRequest = { readonly kind: "stateRequest"; readonly index: Index };
 
 /** Asks for a value whose copy on the sender's disk is damaged. It needs format level 4. */

@@ -171,13 +171,6 @@ export class Raft {
     return ok(appendAsLeader(core, "command", commands));
   }
 
-  /** On a leader whose term has no unique id, as after an upgrade, appends a no-op with `id`. */
-  identifyTerm(id: Uint8Array): void {
-    const core = this.#core;
-    const hasId = core.termStarts.at(-1)?.term === core.term;
-    if (core.leadership?.transfer === null && !hasId) appendAsLeader(core, "noop", [id]);
-  }
-
   /** Whether a new cluster may begin with a majority instead of all voters (invariant R12). */
   get bootstrapsWithMajority(): boolean {
     return this.#core.mayBootstrapWithMajority;

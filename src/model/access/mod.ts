@@ -15,7 +15,6 @@ export { parsePolicy, readPolicyFiles, type RuleWithLocation } from "./policy_fi
 export {
   type Action,
   ACTIONS,
-  hasOnlyTokenOrRoleNames,
   isRuleAbout,
   parseRule,
   roleSubject,

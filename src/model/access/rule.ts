@@ -64,13 +64,6 @@ const EXACT = "exact";
 /** The characters of a prefix that must be escaped. */
 const ESCAPED = /[^A-Za-z0-9._~:/?#[\]@!$&'()+;=|^`{}<>\\-]/g;
 
-/** Whether all names in the rule are valid token names. Format levels below 3 allow no others. */
-export function hasOnlyTokenOrRoleNames(rule: Rule): boolean {
-  return rule.kind === "role"
-    ? isTokenOrRoleName(rule.name)
-    : rule.subject.startsWith(ROLE) || isTokenOrRoleName(rule.subject);
-}
-
 /** Whether the rule gives the name a role, or has the name as its subject. */
 export function isRuleAbout(rule: Rule, name: string): boolean {
   return name === (rule.kind === "role" ? rule.name : rule.subject);

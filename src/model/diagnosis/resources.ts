@@ -1,7 +1,6 @@
 /** Rules about what is about to run out: quota, space, memory, files, time and certificates. */
 
 import { bytesText, listText, printableText, shellWord } from "../../base/mod.ts";
-import { DISK_QUOTA_FORMAT_LEVEL } from "../mod.ts";
 import { durationText } from "./text.ts";
 import { thresholds } from "./thresholds.ts";
 import type { Finding, Member } from "./types.ts";
@@ -78,7 +77,7 @@ function quotaWords(isOfKeys: boolean, level = 1): QuotaWords {
   }
   const share = (used: string, quota: string) => `the data takes ${used} of its quota of ${quota}`;
   const setting = "or a higher storage.quota_bytes and restart them";
-  return level >= DISK_QUOTA_FORMAT_LEVEL
+  return level >= 4
     ? {
       share,
       why: "Every node stores all items, and needs room for them several times on its disk.",
@@ -86,7 +85,7 @@ function quotaWords(isOfKeys: boolean, level = 1): QuotaWords {
     }
     : {
       share,
-      why: `Below format version ${DISK_QUOTA_FORMAT_LEVEL}, all items must fit into the memory.`,
+      why: `Below format version ${4}, all items must fit into the memory.`,
       remedy: `finish the upgrade, or give these nodes more memory ${setting}`,
     };
 }

@@ -7,7 +7,6 @@
 
 import { NO_TERM_MARK, type OwnFiles } from "../../storage/backup/mod.ts";
 import { err, hex, limits, ok, type Result, utf8 } from "../../base/mod.ts";
-import { CHANGES_FORMAT_LEVEL } from "../../model/mod.ts";
 import { type KvState, SettingRecord } from "../../state/kv/mod.ts";
 import type { Index } from "../../consensus/raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
@@ -39,7 +38,7 @@ export async function leaveOtherHistory(
 ): Promise<Result<boolean, string>> {
   const { clock, execute, linearize, log, node, origin, state } = context;
   const deadlineAt = clock.now() + limits.requestTimeoutMs;
-  if (state().level < CHANGES_FORMAT_LEVEL || !hasOtherHistory(context, files)) return ok(false);
+  if (!hasOtherHistory(context, files)) return ok(false);
   const id = hex(node.ports.random.bytes(16));
   // This command fails if another node changes the backup id before it is applied.
   const command = BACKUP_ID.update(state(), { origin: origin() as string, id });

@@ -12,7 +12,6 @@ import {
   type ScheduledBackupSettings,
 } from "../../storage/backup/mod.ts";
 import { hex, untilDeadline } from "../../base/mod.ts";
-import { CHANGES_FORMAT_LEVEL } from "../../model/mod.ts";
 import { storedRegistry } from "../../consensus/members/mod.ts";
 import type { NodeId } from "../../consensus/raft/mod.ts";
 import type { BackupStatus, NodeStatus } from "../../model/wire/mod.ts";
@@ -70,7 +69,7 @@ export class Backups {
   #lookAt = 0;
 
   constructor(context: Context, plan: ScheduledBackupSettings) {
-    const { log, directory, node: { ports: { hash }, clusterName: cluster } } = context;
+    const { log, node: { ports: { hash }, clusterName: cluster } } = context;
     const { recipients } = context;
     const encryption = (): Encryption | undefined =>
       plan.age &&
@@ -96,7 +95,6 @@ export class Backups {
       cluster,
       origin,
       backupId,
-      sharedId: hex(directory.identity.cluster),
       originIn: ({ head, records }) => storedRegistry(records, hex(head.cluster))?.origin,
       pause: () => this.#maker.pause(),
     });
@@ -145,13 +143,11 @@ export class Backups {
   get status(): BackupStatus {
     const { last } = this.#known;
     const [continuous, { sought }] = [this.continuous?.status, this.#missing];
-    const isFullOnly = !this.continuous && this.#context.state().level >= CHANGES_FORMAT_LEVEL;
     const keysId = this.#keysId();
     return {
       ...this.#settings,
       ...keysId !== undefined && { keysId },
-      ...isFullOnly && { isFullOnly },
-      ...continuous && { continuous },
+      ...continuous ? { continuous } : { isFullOnly: true },
       ...last && { last },
       ...sought && { unseen: sought.path },
       ...this.#check.status,

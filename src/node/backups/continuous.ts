@@ -5,7 +5,6 @@
 
 import { ChangeKeeper, type Encryption, StoreError } from "../../storage/backup/mod.ts";
 import { untilDeadline } from "../../base/mod.ts";
-import { CHANGES_FORMAT_LEVEL } from "../../model/mod.ts";
 import type { NodeId } from "../../consensus/raft/mod.ts";
 import type { ContinuousBackupStatus, LastBackup } from "../../model/wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
@@ -127,10 +126,9 @@ export class ContinuousBackup {
   }
 
   #holdLog(): void {
-    const { retention, state } = this.#context;
-    const isHeld = this.#reported.isUsed && state().level >= CHANGES_FORMAT_LEVEL;
+    const { retention } = this.#context;
     const isSaving = this.#writer?.isSaving ?? false;
-    retention.holdForBackup(isHeld ? this.#changesEnd : Infinity, { isSaving });
+    retention.holdForBackup(this.#reported.isUsed ? this.#changesEnd : Infinity, { isSaving });
   }
 
   get #writer(): ChangeWriter | undefined {
@@ -148,8 +146,8 @@ export class ContinuousBackup {
     const { raft, state, time, origin } = this.#context;
     const { last: known, backupId } = this.#options;
     if (raft.role !== "leader" || !time.isKnown || origin() === null) return undefined;
-    const { level, applied } = state();
-    const first = level >= CHANGES_FORMAT_LEVEL && raft.termAt(applied) === raft.term && known();
+    const { needsConversion, applied } = state();
+    const first = !needsConversion && raft.termAt(applied) === raft.term && known();
     if (!first) return undefined;
     const writer = new ChangeWriter(this.#context, {
       ...this.#options,

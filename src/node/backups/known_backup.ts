@@ -1,7 +1,7 @@
 /**
  * Tracks which valid full backup is the cluster's latest. Its path, time and revision are stored as
- * JSON in a replicated `setting` record, so that every node knows them after a restart. At format
- * level 1, which has no settings, nodes learn them from each other and from the backup store.
+ * JSON in a replicated `setting` record, so that every node knows them after a restart. Until then,
+ * nodes learn them from each other and from the backup store.
  */
 
 import {
@@ -11,7 +11,6 @@ import {
   type ScheduledBackupManager,
 } from "../../storage/backup/mod.ts";
 import { hex, limits, utf8 } from "../../base/mod.ts";
-import { SETTINGS_FORMAT_LEVEL } from "../../model/mod.ts";
 import type { LastBackup } from "../../model/wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import { backupIdOf } from "./backup_id.ts";
@@ -79,12 +78,12 @@ export class KnownBackup {
     this.learn({ ...newest.value, by: "", ...keys });
   }
 
-  /** Records in the replicated state which backup is the latest, if the format level allows it. */
+  /** Records in the replicated state which backup is the latest. */
   async record(): Promise<void> {
-    const { clock, state, execute } = this.#context;
+    const { clock, execute } = this.#context;
     const { last, wasShared } = this;
     const isNew = this.#unrecorded !== undefined || wasShared !== this.#isRecordedAsShared;
-    if (last === undefined || !isNew || state().level < SETTINGS_FORMAT_LEVEL) return;
+    if (last === undefined || !isNew) return;
     const body = utf8(
       JSON.stringify({ cluster: this.#clusterId, ...last, ...wasShared && { wasShared } }),
     );
@@ -112,8 +111,8 @@ export class KnownBackup {
   }
 
   /**
-   * Returns `last` if it is a backup of this cluster, or else undefined. A node that runs Keva
-   * 0.1.0 may report the backup of a different cluster that has the same name.
+   * Returns `last` if it is a backup of this cluster, or else undefined. The store may have those of
+   * another cluster with the same name.
    */
   #ifOwn(last: LastBackup | undefined): LastBackup | undefined {
     const origin = this.#context.origin();

@@ -12,7 +12,6 @@ import {
   storedRecipients,
 } from "../../storage/backup/mod.ts";
 import { limits } from "../../base/mod.ts";
-import { SETTINGS_FORMAT_LEVEL } from "../../model/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 
 const RETRY_MS = 1_000;
@@ -43,9 +42,9 @@ export class BackupRecipients {
   }
 
   tick(): void {
-    const { clock, node: { backupRecipients }, raft, state } = this.#context;
+    const { clock, node: { backupRecipients }, raft } = this.#context;
     if (backupRecipients === undefined || clock.now() < this.#storeAt) return;
-    if (raft.leader === null || state().level < SETTINGS_FORMAT_LEVEL) return;
+    if (raft.leader === null) return;
     this.#storeAt = Infinity;
     void this.#store(recordable(backupRecipients)).then((isStored) => {
       if (!isStored) this.#storeAt = clock.now() + RETRY_MS;

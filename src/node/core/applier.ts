@@ -11,7 +11,6 @@
  */
 
 import { type Clock, type Hash, invariant, limits } from "../../base/mod.ts";
-import { CHECKPOINT_FORMAT_LEVEL } from "../../model/mod.ts";
 import {
   decodeCommand,
   keysReadBy,
@@ -149,7 +148,7 @@ export class Applier {
    * Raft cannot supply them, because a node with a full disk applies entries that its log lacks.
    */
   get checkpointRef(): SnapshotRef | null {
-    if (!this.#replica.isCurrent || this.#kv.level < CHECKPOINT_FORMAT_LEVEL) return null;
+    if (!this.#replica.isCurrent || this.#kv.needsConversion) return null;
     return { ...this.#ref, position: { index: this.applied, term: this.#ref.position.term } };
   }
 

@@ -8,30 +8,36 @@
  * versions refuse it. Only then does it store or send the entry that raises the level.
  */
 
-import { type Levels, TERM_ID_FORMAT_LEVEL } from "../../model/mod.ts";
+import { LEVELS, type Levels } from "../../model/mod.ts";
 import { formatLevelSetByCommand, type KvState } from "../../state/kv/mod.ts";
 import { type Entry, termStartFromEntry } from "../../consensus/raft/mod.ts";
 
 export class ClusterFormatLevel implements Levels {
   /** The highest format level that this node supports. */
   readonly max: number;
-  #min: number;
+  #stored: number;
 
   /** The initial level is the highest one required by `state` or by the unapplied log `entries`. */
   constructor(max: number, state: KvState, entries: readonly Entry[]) {
     this.max = max;
-    this.#min = state.level;
+    this.#stored = state.level;
     this.#raiseBy(entries);
   }
 
+  /** The level that peers must support. */
   get min(): number {
-    return this.#min;
+    return Math.max(LEVELS.min, this.#stored);
+  }
+
+  /** The level of the data directory. An old one stays as it is until this node has a leader. */
+  get stored(): number {
+    return this.#stored;
   }
 
   /** Raises the format level if the new `entries` require it. Returns whether it rose. */
   appended(entries: readonly Entry[]): boolean {
     // The scan is skipped if the level is already the highest that this node supports.
-    return this.#min < this.max && this.#raiseBy(entries);
+    return this.#stored < this.max && this.#raiseBy(entries);
   }
 
   #raiseBy(entries: readonly Entry[]): boolean {
@@ -42,16 +48,16 @@ export class ClusterFormatLevel implements Levels {
 
   /** Raises the format level to at least `level`. Returns whether the level changed. */
   raise(level: number): boolean {
-    if (level <= this.#min) return false;
-    this.#min = level;
+    if (level <= this.#stored) return false;
+    this.#stored = level;
     return true;
   }
 }
 
-/** The format level that an entry sets or requires, or 0 if it does neither. */
+/** The format level that an entry sets or requires, or 0. Older levels have no ids of terms. */
 export function formatLevelOfEntry(entry: Entry): number {
   if (entry.kind === "command") return formatLevelSetByCommand(entry.payload);
-  return termStartFromEntry(entry) === undefined ? 0 : TERM_ID_FORMAT_LEVEL;
+  return termStartFromEntry(entry) === undefined ? 0 : LEVELS.min;
 }
 
 /** An error message if the data's format level is too high for this version, or else null. */

@@ -34,6 +34,7 @@ export const failures = {
   ),
   readTimedOut: fixed("timeout", "none", "the leader did not confirm the read in time"),
   behind: fixed("timeout", "none", "this node has not caught up with the leader in time"),
+  unconverted: fixed("timeout", "none", "the cluster has not got its format version in time"),
   awaitsSnapshot: (incoming: IncomingSnapshot, leader: NodeId) =>
     rejected("timeout", `this node ${incomingSnapshotText(incoming)}`, leader),
   connectionLost: fixed(

@@ -246,7 +246,6 @@ export type MemberError = Omit<Failure, "code"> & {
     | "memberUnknown"
     | "memberRefused"
     | "outdated"
-    | "upgradeIncomplete"
     | "recordsFull";
   /** Set if a new node was refused because of its name or address. It may retry with another. */
   readonly conflict?: "name" | "address";

@@ -8,7 +8,6 @@
  */
 
 import { rareBranch } from "../../base/mod.ts";
-import { CHECKPOINT_FORMAT_LEVEL } from "../../model/mod.ts";
 import { ERASURE, historySource, type KvState } from "../../state/kv/mod.ts";
 import { memberIds, type NodeId } from "../../consensus/raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
@@ -79,7 +78,7 @@ export class HistoryFetcher {
     // The history of a wrong state may be wrong too.
     if (replica.needsRepair) return this.#formers.drop(() => true);
     if (state.history.sizeBytes === 0 || this.#formers.all.length === FORMER.countMax) return;
-    if (state.level >= CHECKPOINT_FORMAT_LEVEL) this.#formers.add(state.keepHistory());
+    if (!state.needsConversion) this.#formers.add(state.keepHistory());
   }
 
   /** Called when a peer has connected, which may have what the others lack. */
@@ -119,7 +118,7 @@ export class HistoryFetcher {
     const state = this.#context.state();
     const { floor, floorCause, floorTimeMs, ageMsMax } = state.history;
     return floor > 0 && floorCause !== "age" && floorCause !== "size" && !state.isClosed &&
-      state.level >= CHECKPOINT_FORMAT_LEVEL && floor > ERASURE.revision(state) &&
+      !state.needsConversion && floor > ERASURE.revision(state) &&
       this.#mayKeepMore &&
       time.certainAgeMs(floorTimeMs) <= ageMsMax;
   }

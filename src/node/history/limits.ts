@@ -1,7 +1,6 @@
 /** Limits the age and size of the history, and drops its oldest part before the disk fills. */
 
 import { limits } from "../../base/mod.ts";
-import { TIME_CORRECTION_FORMAT_LEVEL } from "../../model/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import { historyRoomBytes } from "../space/budget.ts";
 import { diskBytesOf, type DiskSpace } from "../space/space.ts";
@@ -85,8 +84,8 @@ export class HistoryLimits {
    */
   #recordIdleTime(): void {
     const { clock, execute, state, time } = this.#context;
-    const { history: { ageMsMax, floor, floorTimeMs, sizeBytes }, level, timeMs } = state();
-    if (level < TIME_CORRECTION_FORMAT_LEVEL || clock.now() < this.#idleWriteAt) return;
+    const { history: { ageMsMax, floor, floorTimeMs, sizeBytes }, timeMs } = state();
+    if (clock.now() < this.#idleWriteAt) return;
     const { share, msMin, msMax } = IDLE_WRITE;
     const idleMs = time.certainAgeMs(timeMs);
     const { jumps } = state().timeSetting;

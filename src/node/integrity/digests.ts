@@ -18,7 +18,6 @@
  */
 
 import { type Disk, limits } from "../../base/mod.ts";
-import { DIGEST_FORMAT_LEVEL } from "../../model/mod.ts";
 import type { KvState } from "../../state/kv/mod.ts";
 import type { StateDigest } from "../../consensus/peers/mod.ts";
 import { type Index, majority, memberIds, type NodeId } from "../../consensus/raft/mod.ts";
@@ -244,16 +243,11 @@ export class StateDigestComparer {
     const { clock, raft, self, links, state } = this.#context;
     const { leader } = raft;
     if (leader === null || leader === self || clock.now() < this.#requestAt) return;
-    if (!this.#understands(leader)) return;
     this.#requestAt = clock.now() + REQUEST_INTERVAL_MS;
     links.send(leader, { kind: "stateRequest", index: state().applied });
   }
 
   #send(to: NodeId, digest: StateDigest): void {
-    if (this.#understands(to)) this.#context.links.send(to, { kind: "digest", ...digest });
-  }
-
-  #understands(peer: NodeId): boolean {
-    return (this.#context.links.levelOf(peer) ?? 0) >= DIGEST_FORMAT_LEVEL;
+    this.#context.links.send(to, { kind: "digest", ...digest });
   }
 }

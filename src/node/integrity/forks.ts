@@ -8,8 +8,7 @@
  * messages before they reach Raft.
  */
 
-import { EMPTY, limits, listText } from "../../base/mod.ts";
-import { TERM_ID_FORMAT_LEVEL } from "../../model/mod.ts";
+import { limits, listText } from "../../base/mod.ts";
 import { membersChangedAt, type StoredRegistry } from "../../consensus/members/mod.ts";
 import {
   canBothReachQuorum,
@@ -18,14 +17,12 @@ import {
   type Fork,
   forkViolatesRaftSafety,
   hasMajorityWithout,
-  isBootstrapping,
   isVoter,
   type LogHistorySummary,
   type Member,
   memberIds,
   type Message,
   type NodeId,
-  TERM_ID_BYTES,
   TERM_STARTS_MAX,
   type TermStart,
 } from "../../consensus/raft/mod.ts";
@@ -83,30 +80,6 @@ export class LogForkDetector {
     const changedAt = registry === null ? 0 : membersChangedAt(registry);
     const members = { voters, membersChangedAt: changedAt };
     return { from, origin: origin() ?? "", term, commit, termStarts, ...members };
-  }
-
-  /**
-   * A random id for the no-op entry that begins a term. Empty if the format level allows no ids
-   * yet.
-   */
-  termId(): Uint8Array {
-    return this.#mayIdentify ? this.#context.node.ports.random.bytes(TERM_ID_BYTES) : EMPTY;
-  }
-
-  /**
-   * Whether a leader may give its term a random id, by which forked logs are told apart. That needs
-   * format level 4, which a new cluster gets if all its nodes support it.
-   */
-  get #mayIdentify(): boolean {
-    const { raft, self, links, state, level: { max: levelMax } } = this.#context;
-    const { termStarts, membership } = raft;
-    if (termStarts.length > 0 || state().level >= TERM_ID_FORMAT_LEVEL) return true;
-    if (!isBootstrapping(membership) || levelMax < TERM_ID_FORMAT_LEVEL) return false;
-    // The format level of an unconnected node is unknown. If a majority may bootstrap without that
-    // node, ignore it by assuming `levelMax`. Otherwise assume 0, as it may run an old release.
-    const absent = raft.bootstrapsWithMajority ? levelMax : 0;
-    return memberIds(membership)
-      .every((id) => id === self || (links.levelOf(id) ?? absent) >= TERM_ID_FORMAT_LEVEL);
   }
 
   /** An error message if there is no leader, and a running peer's log has forked from ours. */
@@ -200,17 +173,13 @@ export class LogForkDetector {
     this.#tell(peer);
   }
 
-  /**
-   * Sends `peer` the summary of this node's log history, unless the peer has it already or its
-   * format level is too low. Returns false if the peer is unreachable or sending fails.
-   */
+  /** Sends `peer` the summary of this node's log history, unless it has it. False if that fails. */
   #tell(peer: NodeId): boolean {
     if (this.#told.has(peer)) return true;
-    const { links, level: { max: levelMax } } = this.#context;
-    const level = links.levelOf(peer);
-    if (level === null) return false;
-    const isTooOld = Math.min(level, levelMax) < TERM_ID_FORMAT_LEVEL;
-    if (!isTooOld && !links.send(peer, { kind: "history", history: this.own })) return false;
+    const { links } = this.#context;
+    if (!links.isUp(peer) || !links.send(peer, { kind: "history", history: this.own })) {
+      return false;
+    }
     this.#told.add(peer);
     return true;
   }
@@ -233,9 +202,6 @@ export class LogForkDetector {
   tick(): void {
     const { registry, raft } = this.#context;
     const now = this.#context.clock.now();
-    if (raft.role === "leader" && raft.termStarts.length === 0 && this.#mayIdentify) {
-      raft.identifyTerm(this.termId());
-    }
     // The commit index is written to disk once it has not changed for a tick. Raft does not need
     // that, but fork detection does: a node that starts from a copy of this directory has no other
     // way to know which of its entries were committed.

@@ -9,7 +9,6 @@
  */
 
 import { bytesEqual, type Clock, type Hash, sleep } from "../../base/mod.ts";
-import { CHECKPOINT_FORMAT_LEVEL } from "../../model/mod.ts";
 import {
   candidateValues,
   checkFile,
@@ -161,7 +160,7 @@ export class ValueRepair {
     cached: Uint8Array | undefined,
     purpose: ReadPurpose,
   ): Promise<Uint8Array | null> {
-    const { log, raft, state, halt, isStopped, replica } = this.#context;
+    const { log, raft, state, isStopped, replica } = this.#context;
     const { key, revision } = damage.wanted;
     if (isStopped() || replica.needsRepair) return null;
     this.#report(damage);
@@ -180,11 +179,7 @@ export class ValueRepair {
       return null;
     }
     const reason = describeUnreadable(damage);
-    // At format levels without checkpoints, the snapshot and the log contain every value, so a
-    // restart rebuilds the damaged value file.
-    if (state().level < CHECKPOINT_FORMAT_LEVEL) {
-      halt(`${reason}; start the node again, which writes this file anew`);
-    } else if (
+    if (
       this.lost === undefined && Math.max(this.#lackingAt, raft.commit) <= state().applied
     ) {
       // The loss is reported only once this node has caught up. Until then, an unapplied entry may
@@ -204,9 +199,8 @@ export class ValueRepair {
     // (for images and cleaning) only ever want B, so they skip this check.
     if (purpose !== "bulk" && !await isLastOfItsEntry(state(), wanted, clock)) return undefined;
     const asOf = state().find(key)?.revision === revision ? state().applied : revision;
-    const peers = memberIds(raft.membership).filter((peer) =>
-      peer !== self && (links.levelOf(peer) ?? 0) >= CHECKPOINT_FORMAT_LEVEL
-    ).sort((a, b) => Number(b === this.#supplier) - Number(a === this.#supplier));
+    const peers = memberIds(raft.membership).filter((peer) => peer !== self && links.isUp(peer))
+      .sort((a, b) => Number(b === this.#supplier) - Number(a === this.#supplier));
     for (const peer of peers) {
       const reply = await this.#ask(peer, { key, revision, asOf });
       if (reply?.value && matches(reply.value, wanted, node.ports.hash)) {

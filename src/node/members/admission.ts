@@ -9,7 +9,6 @@ import {
   type NodeLocation,
   shellWord,
 } from "../../base/mod.ts";
-import { CHECKPOINT_FORMAT_LEVEL, QUOTA_FORMAT_LEVEL } from "../../model/mod.ts";
 import type { KvState } from "../../state/kv/mod.ts";
 import {
   ANY_NODE_NAME,
@@ -82,18 +81,16 @@ export function checkNewMember(
  * smallest member is always admitted, so that a full cluster can replace members.
  */
 export function checkQuota(
-  { level, usedBytes, quotaBytes, usedKeyBytes, keyQuotaBytes }: KvState,
+  { usedBytes, quotaBytes, usedKeyBytes, keyQuotaBytes }: KvState,
   name: NodeId,
-  application: Pick<Application, "quotaBytes" | "quotas">,
+  { quota }: Pick<Application, "quota">,
 ): string | null {
-  if (level < QUOTA_FORMAT_LEVEL) return null;
-  const isOnDisk = level >= CHECKPOINT_FORMAT_LEVEL;
-  const { bytes = application.quotaBytes ?? Infinity, keyBytes = Infinity } =
-    (isOnDisk ? application.quotas : undefined) ?? {};
+  const { bytes = Infinity, keyBytes = Infinity } = quota ?? {};
   if (bytes < Math.min(usedBytes, quotaBytes) * SIZE_TOLERANCE) {
     return `${name} has room for ${bytesText(bytes)} of data, but the cluster has ` +
-      `${bytesText(usedBytes)}; give it ${isOnDisk ? "a larger disk" : "more memory"} or a ` +
-      "higher storage.quota_bytes, and try again";
+      `${
+        bytesText(usedBytes)
+      }; give it a larger disk or a higher storage.quota_bytes, and try again`;
   }
   if (keyBytes >= Math.min(usedKeyBytes, keyQuotaBytes) * SIZE_TOLERANCE) return null;
   return `${name} has room for ${bytesText(keyBytes)} of keys, but the cluster has ` +

@@ -27,11 +27,6 @@ import {
   shellWord,
 } from "../../base/mod.ts";
 import {
-  MULTI_INVITE_FORMAT_LEVEL,
-  PROVENANCE_FORMAT_LEVEL,
-  REGISTRY_FORMAT_LEVEL,
-} from "../../model/mod.ts";
-import {
   admissionRecordName,
   ANY_NODE_NAME,
   type Application,
@@ -103,12 +98,7 @@ export class MemberChanges implements MemberOperations {
   }
 
   inviteSeveral(count: number, options: MemberChangeOptions): MemberOperationResult<NewInvitation> {
-    return this.#invite(ANY_NODE_NAME, { ...options, count }, () => {
-      if (this.#parts.state().level >= MULTI_INVITE_FORMAT_LEVEL) return ok(null);
-      const reason =
-        'An invitation for a number of nodes can be made only after "keva upgrade finish"';
-      return failed("upgradeIncomplete", reason);
-    });
+    return this.#invite(ANY_NODE_NAME, { ...options, count }, () => ok(null));
   }
 
   async withdraw({ deadlineAt, asOf }: MemberChangeOptions): MemberOperationResult<void> {
@@ -312,7 +302,7 @@ export class MemberChanges implements MemberOperations {
     const secret = random.bytes(SECRET_BYTES);
     const keys = node.keys === undefined ? [] : [node.keys.publicKeyOf(secret)];
     const by = author === null ? undefined : findInvitationAuthor(state(), author);
-    const signed = by && state().level >= PROVENANCE_FORMAT_LEVEL && { author: by };
+    const signed = by && { author: by };
     const stored = { hash: hex(hash.sha256(secret)), name, keys, usedBy: null, ...signed };
     let expiresMs = 0;
     const changed = await this.#change(deadlineAt, async (registry) => {
@@ -451,15 +441,13 @@ export class MemberChanges implements MemberOperations {
   }
 
   async #currentRegistry(deadlineAt: number): MemberOperationResult<StoredRegistry> {
-    const { registry, raft, level, linearize } = this.#parts;
+    const { registry, linearize } = this.#parts;
     const confirmed = await linearize(deadlineAt);
     if (!confirmed.ok) return confirmed;
-    const isOld = () => level.min < REGISTRY_FORMAT_LEVEL && !raft.isBootstrapping;
     // A new cluster writes its first member registry just after it begins to serve, so this waits.
-    await this.#until(deadlineAt, () => registry.applied !== null || isOld());
-    if (registry.applied !== null) return ok(registry.applied);
-    return isOld()
-      ? failed("upgradeIncomplete", 'Members can be changed only after "keva upgrade finish"')
+    await this.#until(deadlineAt, () => registry.applied !== null);
+    return registry.applied
+      ? ok(registry.applied)
       : busy("the cluster is still being bootstrapped");
   }
 

@@ -14,7 +14,6 @@ import {
   printableText,
   type Result,
 } from "../../base/mod.ts";
-import { REGISTRY_FORMAT_LEVEL, TERM_ID_FORMAT_LEVEL } from "../../model/mod.ts";
 import {
   decodeMemberRpc,
   encodeMemberRpc,
@@ -78,7 +77,7 @@ export class Discovery {
   }
 
   tick(): void {
-    const { node, registry, links, raft, level } = this.#parts;
+    const { node, registry, links, raft } = this.#parts;
     const now = node.ports.clock.now();
     // A peer that newly refuses our link may be in a second cluster, so the search starts at once.
     const wasRefusedBy = this.#refusalCount;
@@ -86,8 +85,6 @@ export class Discovery {
     if (now < this.#searchAt && this.#refusalCount <= wasRefusedBy) return;
     this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MS_MAX);
     this.#searchAt = now + this.#pauseMs;
-    // Below this format level, peers may not support calls.
-    if (registry.newest === null && level.min < REGISTRY_FORMAT_LEVEL) return;
     const { peers } = registry;
     for (const [id, addresses] of peers) {
       // Without a leader even connected peers are called: they may know a new member that leads.
@@ -118,12 +115,10 @@ export class Discovery {
   }
 
   async #call(target: CallTarget): Promise<Result<ReceivedCall, string>> {
-    const { registry, links, level, isStopped } = this.#parts;
-    const request = (levelMax: number, receipt?: PastMembershipProof) => {
-      const withHistory = Math.min(levelMax, level.max) >= TERM_ID_FORMAT_LEVEL;
-      return encodeMemberRpc({ ...this.#introduce(registry.newest, withHistory), receipt });
-    };
-    const answer = await links.call(target, request);
+    const { registry, links, isStopped } = this.#parts;
+    const request = (receipt?: PastMembershipProof) =>
+      encodeMemberRpc({ ...this.#introduce(registry.newest, true), receipt });
+    const answer = await links.call(target, request());
     return answer.ok || isStopped() ? answer : await this.#checks.receipts.call(target, request);
   }
 

@@ -8,9 +8,7 @@
  * that returns with an empty disk.
  */
 
-import { listText } from "../../base/mod.ts";
-import { TERM_ID_FORMAT_LEVEL } from "../../model/mod.ts";
-import { isBootstrapping, majority, memberIds, type NodeId } from "../../consensus/raft/mod.ts";
+import { isBootstrapping, majority, memberIds } from "../../consensus/raft/mod.ts";
 import type { MemberParts } from "./parts.ts";
 
 /** A majority waits this long before it founds a cluster, so that a node with data can object. */
@@ -30,8 +28,8 @@ export class BootstrapQuorumPolicy {
     const { node, links, registry } = this.#parts;
     if (!this.#acceptsMajority || node.ports.clock.now() < this.#waitUntil) return false;
     // A refused link or a known member registry means that the cluster exists already, and must not
-    // be founded again. A peer with an older release can bootstrap only if all nodes are present.
-    return links.refusals.size === 0 && registry.newest === null && this.#olderNodes.length === 0;
+    // be founded again.
+    return links.refusals.size === 0 && registry.newest === null;
   }
 
   /** A sentence about what the first election waits for, or null once the cluster is founded. */
@@ -41,7 +39,7 @@ export class BootstrapQuorumPolicy {
     if (!isBootstrapping(raft.membership) || registry.newest !== null) return null;
     const all = memberIds(raft.membership);
     const missing = all.filter((id) => id !== self && !links.isUp(id));
-    const isMajority = this.#acceptsMajority && this.#olderNodes.length === 0;
+    const isMajority = this.#acceptsMajority;
     if (all.length - missing.length >= (isMajority ? majority(all.length) : all.length)) {
       return "the cluster is new and is being bootstrapped";
     }
@@ -59,15 +57,11 @@ export class BootstrapQuorumPolicy {
 
   get #hint(): string {
     if (this.#isRestored) return "";
-    if (this.#acceptsMajority) {
-      return `; the version on ${listText(this.#olderNodes)} needs them all`;
-    }
     return '; if none of them has ever had data, cluster.bootstrap = "majority" starts without them';
   }
 
   get #acceptsMajority(): boolean {
-    const { node, level } = this.#parts;
-    return node.bootstrap === "majority" && level.max >= TERM_ID_FORMAT_LEVEL && !this.#isRestored;
+    return this.#parts.node.bootstrap === "majority" && !this.#isRestored;
   }
 
   /**
@@ -76,16 +70,5 @@ export class BootstrapQuorumPolicy {
    */
   get #isRestored(): boolean {
     return this.#parts.epoch.some((byte) => byte !== 0);
-  }
-
-  /**
-   * The peers whose release supports no format level above 3. Such a release cannot finish a
-   * bootstrap while a voter is missing.
-   */
-  get #olderNodes(): NodeId[] {
-    const { raft, links } = this.#parts;
-    return memberIds(raft.membership).filter((id) =>
-      (links.levelOf(id) ?? TERM_ID_FORMAT_LEVEL) < TERM_ID_FORMAT_LEVEL
-    );
   }
 }

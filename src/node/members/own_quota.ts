@@ -4,7 +4,6 @@
  */
 
 import type { Disk, Process } from "../../base/mod.ts";
-import { CHECKPOINT_FORMAT_LEVEL, QUOTA_FORMAT_LEVEL } from "../../model/mod.ts";
 import { type Quota, setQuotasCommand, type Write } from "../../state/kv/mod.ts";
 import { hasMember } from "../../consensus/members/mod.ts";
 import { diskBytesOf } from "../space/space.ts";
@@ -22,11 +21,6 @@ const BASE_BYTES = 128 * MIB;
 const MEMORY_PER_BYTE = 2.3;
 /** At least this share of the memory is for items, so that a small node can store something. */
 const MEMORY_SHARE_MIN = 0.2;
-/**
- * The memory to set aside for the change history, by default. It applies only while the node can be
- * downgraded to a release that keeps the history in memory.
- */
-const HISTORY_BYTES = 256 * MIB;
 /**
  * The memory of leases, records and idempotency results is subtracted from the node's quota. It is
  * rounded down to a multiple of this size, because each change of the quota costs a log entry.
@@ -74,23 +68,9 @@ export function capacityOf(machine: Machine): Capacity {
   return { memoryBytes, diskBytes: diskBytesOf(machine) };
 }
 
-/**
- * How much data this node can hold at the cluster's format `level`, or undefined if unknown.
- *
- * Below `CHECKPOINT_FORMAT_LEVEL`, an operator can still downgrade the node to a release that keeps
- * all values in memory. So in older formats the memory limits the default quota, and in newer
- * formats the disk does.
- */
-export function ownQuota(
-  settings: MemorySettings,
-  capacity: Capacity,
-  level: number,
-): Quota | undefined {
-  const { quotaBytes, historyBytes = HISTORY_BYTES, cacheBytes = 0 } = settings;
-  if (level < CHECKPOINT_FORMAT_LEVEL) {
-    const bytes = quotaBytes ?? roomInMemory(capacity, historyBytes);
-    return bytes === undefined ? undefined : { bytes };
-  }
+/** How much data this node can hold, or undefined if unknown. */
+export function ownQuota(settings: MemorySettings, capacity: Capacity): Quota | undefined {
+  const { quotaBytes, cacheBytes = 0 } = settings;
   const inMemory = roomInMemory(capacity, cacheBytes);
   const bytes = quotaBytes ?? roomOnDisk(capacity) ?? inMemory;
   if (bytes === undefined) return undefined;
@@ -130,7 +110,6 @@ export class NodeQuotaUpdater {
   readonly #parts: MemberParts;
   readonly #update: () => void;
   #quota: Quota | undefined;
-  #level = 0;
   #measureAt = 0;
 
   constructor(parts: MemberParts) {
@@ -151,18 +130,18 @@ export class NodeQuotaUpdater {
   /** Recomputes the quota periodically, because the memory limit and the disk can change. */
   #measure(): void {
     const { node, state } = this.#parts;
-    const [now, { level }] = [node.ports.clock.now(), state()];
-    if (now < this.#measureAt && level === this.#level) return;
-    [this.#measureAt, this.#level] = [now + MEASURE_MS, level];
+    const now = node.ports.clock.now();
+    if (now < this.#measureAt) return;
+    this.#measureAt = now + MEASURE_MS;
     const { uncountedBytes } = state();
-    this.#quota = ownQuota(node.storage, { ...capacityOf(node), uncountedBytes }, level);
+    this.#quota = ownQuota(node.storage, { ...capacityOf(node), uncountedBytes });
   }
 
   /** The command that records this node's quota and drops those of former members, or null. */
   #correction(): Write | null {
     const { registry: { applied, newest, self }, state } = this.#parts;
     if (applied === null || applied.revision !== newest?.revision) return null;
-    if (state().level < QUOTA_FORMAT_LEVEL || !hasMember(applied, self)) return null;
+    if (!hasMember(applied, self)) return null;
     const stored = state().quotas;
     const quotas = new Map(
       [...stored].filter(([one]) => applied.entries.some(({ directory }) => directory === one)),

@@ -3,6 +3,7 @@
 import type { NodeId } from "../../consensus/raft/mod.ts";
 import type { NodeStatus } from "../../model/wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
+import type { LevelConversion } from "../core/conversion.ts";
 import type { LogForkDetector } from "../integrity/forks.ts";
 import type { Serving } from "../serving/serving.ts";
 import type { LocalRegistry } from "./local_registry.ts";
@@ -10,6 +11,7 @@ import type { LocalRegistry } from "./local_registry.ts";
 export type MemberParts = NodeContext & {
   readonly epoch: Uint8Array;
   readonly registry: LocalRegistry;
+  readonly conversion: LevelConversion;
   readonly serving: Serving;
   readonly forks: LogForkDetector;
   readonly steadyTimeMs: () => number;

@@ -21,7 +21,6 @@ import {
   type Result,
   utf8,
 } from "../../base/mod.ts";
-import { TERM_ID_FORMAT_LEVEL } from "../../model/mod.ts";
 import { RecordTable, type Write } from "../../state/kv/mod.ts";
 import {
   entryOf,
@@ -135,7 +134,7 @@ export class PastMembershipProofs {
    */
   async call(
     { peers, address, self: identity }: CallTarget,
-    request: (levelMax: number, receipt: PastMembershipProof) => Uint8Array,
+    request: (receipt: PastMembershipProof) => Uint8Array,
   ): Promise<Result<ReceivedCall, string>> {
     const { node: { ports, self, keys }, registry, links } = this.#parts;
     for (const peer of peers) {
@@ -146,7 +145,7 @@ export class PastMembershipProofs {
       try {
         const dialed = await transport.dial([peer], address, limits.dialTimeoutMs);
         const side = { ports, self: identity ?? links.self };
-        const answer = await call(side, dialed, (level) => request(level, stored.receipt));
+        const answer = await call(side, dialed, request(stored.receipt));
         return answer.ok ? answer : err(answer.error.reason);
       } catch (error) {
         if (!(error instanceof NetworkError)) throw error;
@@ -162,9 +161,7 @@ export class PastMembershipProofs {
    */
   #nextReceipt(): Write | null {
     const { node, registry: { applied, self }, raft, state } = this.#parts;
-    if (node.keys === undefined || applied === null || state().level < TERM_ID_FORMAT_LEVEL) {
-      return null;
-    }
+    if (node.keys === undefined || applied === null) return null;
     const stored = this.#stored(self.directory);
     const isNeeded = isVoter(raft.membership, self.id, self.directory) &&
       applied.entries.some(({ isFounder }) => !isFounder);

@@ -5,8 +5,7 @@
  */
 
 import { limits } from "../../base/mod.ts";
-import { PROVENANCE_FORMAT_LEVEL, REGISTRY_FORMAT_LEVEL } from "../../model/mod.ts";
-import { type Command, raiseLevelCommand } from "../../state/kv/mod.ts";
+import type { Command } from "../../state/kv/mod.ts";
 import {
   changeRegistryCommand,
   deriveUniqueClusterId,
@@ -71,10 +70,8 @@ export class Reconciler {
   }
 
   #work(): Promise<void> | null {
-    const { registry: { applied: registry }, raft, state } = this.#parts;
-    if (registry === null) {
-      return state().level < REGISTRY_FORMAT_LEVEL ? null : this.#writeFirstRegistry();
-    }
+    const { registry: { applied: registry }, raft } = this.#parts;
+    if (registry === null) return this.#writeFirstRegistry();
     const binding = this.#bindLate(registry);
     if (binding !== null) return binding;
     if (!matchesRegistry(registry, raft.membership) || this.#overdueVoter(registry)) {
@@ -105,7 +102,7 @@ export class Reconciler {
    * the operator may raise it.
    */
   #bind(): void {
-    const { node, raft, links, level, state, execute, input } = this.#parts;
+    const { node, raft, links, level, state, conversion, input } = this.#parts;
     const voters = raft.membership.voters.map((voter) => this.#bound(voter));
     const founded = { voters, learners: raft.membership.learners };
     const present = voters.filter(({ directory }) => directory !== "");
@@ -117,8 +114,7 @@ export class Reconciler {
       this.#isBusy = true;
       const isRestored = this.#parts.epoch.some((byte) => byte !== 0);
       const upgrade = isRestored ? node.planUpgrade?.(state(), common) : undefined;
-      const raise = raiseLevelCommand(state().records("setting"), common, upgrade);
-      void execute(raise, this.#now + limits.requestTimeoutMs).then(({ ok }) => {
+      void conversion.raise(common, this.#now + limits.requestTimeoutMs, upgrade).then(({ ok }) => {
         this.#isBusy = false;
         if (ok) input(() => this.tick());
       });
@@ -174,7 +170,7 @@ export class Reconciler {
    * entry afterwards.
    */
   #writeFirstRegistry(): Promise<void> {
-    const { node, registry: { cluster, entries: configured }, raft, level, state } = this.#parts;
+    const { node, registry: { cluster, entries: configured }, raft, state } = this.#parts;
     const { hash } = node.ports;
     const entries = configured.flatMap((entry) => {
       const member = findMemberById(raft.membership, entry.id);
@@ -201,7 +197,7 @@ export class Reconciler {
     });
     const origin = deriveUniqueClusterId(hash, raft.membership) as string;
     const command = firstRegistryCommand(state(), { cluster, origin, entries, invitations });
-    if (old === null || level.min < PROVENANCE_FORMAT_LEVEL) return this.#execute(command);
+    if (old === null) return this.#execute(command);
     const keys = old.entries.flatMap((entry) => entry.keys);
     const predecessor = replacesOldCluster(founders, old)
       ? PREDECESSOR_CLUSTER_RECORD.set({ ...old, keys })

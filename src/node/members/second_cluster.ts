@@ -9,7 +9,7 @@ import {
   peerAddressOf,
   shellWord,
 } from "../../base/mod.ts";
-import { LEVELS, REGISTRY_FORMAT_LEVEL } from "../../model/mod.ts";
+import { FIRST_LEVEL, LEVELS } from "../../model/mod.ts";
 import {
   encodeMemberRpc,
   entryOf,
@@ -86,7 +86,8 @@ async function callOldMember(
     : new KeyedTransport({ ...keys, self, authorised: new Map([[id, theirKeys]]) });
   try {
     const dialed = await transport.dial([id], peerAddressOf(location), limits.dialTimeoutMs);
-    const levels = { min: REGISTRY_FORMAT_LEVEL, max: LEVELS.max };
+    // That cluster may run any release.
+    const levels = { min: FIRST_LEVEL, max: LEVELS.max };
     const asOld = { ...identity, id: self, cluster: Uint8Array.fromHex(old.cluster), levels };
     const request = encodeMemberRpc({ kind: "introduction", location: own, registry: null });
     const answer = await call({ ports, self: asOld }, dialed, request);

@@ -4,7 +4,6 @@
  */
 
 import { pollUntil } from "../../base/mod.ts";
-import { CHECKPOINT_FORMAT_LEVEL } from "../../model/mod.ts";
 import { checkWritten } from "../../state/kv/mod.ts";
 import type { Index } from "../../consensus/raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
@@ -18,8 +17,7 @@ const POLL_MS = 20;
 export async function secureLoggedValues(context: NodeContext, index: Index): Promise<boolean> {
   const { clock, directory: { values, wal }, isStopped, raft } = context;
   const state = context.state();
-  const isOnlyCopy = raft.membership.voters.length === 1 && state.level >= CHECKPOINT_FORMAT_LEVEL;
-  if (!isOnlyCopy || wal.status().segments === 1) return true;
+  if (raft.membership.voters.length !== 1 || wal.status().segments === 1) return true;
   const first = wal.firstIndex();
   const pause = () => clock.yield().then(() => !isStopped());
   // Cleaning moves values only to newer files, and records no use of those.

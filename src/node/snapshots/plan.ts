@@ -116,7 +116,6 @@ export function isLogLong(facts: LogFacts): boolean {
 /** Whether a checkpoint would make the next start much quicker, or safer. */
 export function helpsStart(facts: SnapshotFacts): boolean {
   const { growth, sizes, logAgeMs, startNeedsValues, hasFailed, sinceMs } = facts;
-  if (!sizes.hasCheckpoints) return false;
   return slowsStart(withCost(growth, sizes.nextBytes), logAgeMs) ||
     (startNeedsValues && (hasFailed || sinceMs.taken >= FOR_VALUES_MS));
 }

@@ -9,7 +9,6 @@ import {
   type Result,
   untilDeadline,
 } from "../../base/mod.ts";
-import { CHECKPOINT_FORMAT_LEVEL } from "../../model/mod.ts";
 import type { Index } from "../../consensus/raft/mod.ts";
 import { describeStorageError, type StorageError } from "../../storage/mod.ts";
 import type { NodeContext } from "../core/context.ts";
@@ -72,18 +71,16 @@ export class LogRetention {
 
   get sizes(): StoredSizes {
     const { directory: { snapshots, values, wal }, node, space, state } = this.#context;
-    const { files, level, dataBytes, checkpointBytes } = state();
+    const { files, dataBytes, checkpointBytes } = state();
     const { bytes: newestBytes, isImage } = this.#newest;
     const unused = snapshots.valueFiles().values().filter((file) => !files.uses(file));
-    const hasCheckpoints = level >= CHECKPOINT_FORMAT_LEVEL;
     return {
       space,
       snapshotBytes: node.storage.snapshotBytes,
-      hasCheckpoints,
       dataBytes,
       logBytes: wal.status().sizeBytes - limits.walRoomBytes,
       newestBytes,
-      nextBytes: hasCheckpoints ? checkpointBytes : dataBytes,
+      nextBytes: checkpointBytes,
       // An image holds a second copy of every value, so its size counts as unused too.
       unusedValueBytes: values.sizeBytes(unused) + (isImage ? newestBytes : 0),
     };

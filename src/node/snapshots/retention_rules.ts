@@ -47,7 +47,6 @@ export type StoredSizes = {
   readonly space: Pick<DiskSpace, "hasReserve" | "isLow" | "isTight" | "roomBytes" | "hasLoans">;
   /** The setting `storage.snapshot_bytes`. */
   readonly snapshotBytes: number;
-  readonly hasCheckpoints: boolean;
   readonly dataBytes: number;
   readonly logBytes: number;
   /** The size of the newest snapshot, and the estimated size of the next one. */
@@ -120,7 +119,7 @@ export function takesNeededRoom(
 
 export function keepsUnusedValues(sizes: StoredSizes): boolean {
   const bytesMax = UNUSED_SHARE_MAX * sizes.dataBytes + WASTE_SHARE_MIN * sizes.snapshotBytes;
-  return sizes.hasCheckpoints && sizes.unusedValueBytes > bytesMax;
+  return sizes.unusedValueBytes > bytesMax;
 }
 
 export function isMostlyWaste(

@@ -12,7 +12,6 @@ import {
   type Result,
   sleep,
 } from "../../base/mod.ts";
-import { CHECKPOINT_FORMAT_LEVEL } from "../../model/mod.ts";
 import { type Index, memberIds, type SnapshotRef } from "../../consensus/raft/mod.ts";
 import {
   describeWithoutRemedy,
@@ -269,14 +268,14 @@ export class Snapshots {
   }
 
   get #facts(): SnapshotFacts {
-    const { applier: { applied }, clock, directory, raft, retention } = this.#context;
+    const { applier: { applied, kv }, clock, directory, raft, retention } = this.#context;
     const [now, at] = [clock.now(), this.#at];
     const { growth, dataBytes, behind } = this.#logFacts;
     return {
       growth,
       dataBytes,
       behind,
-      canBegin: this.isIdle && this.#isInLog && applied > 0,
+      canBegin: this.isIdle && this.#isInLog && !kv.needsConversion,
       isRefPending: raft.status.snapshot.index > directory.wal.status().snapshotRef.index,
       isRequested: this.#hasOpenRequest && !this.#isReplaying,
       isReplaying: this.#isReplaying,
@@ -313,10 +312,9 @@ export class Snapshots {
     const { applier: { kv, sinceSnapshot }, node, raft: { membership: { voters } } } =
       this.#context;
     const rank = voters.findIndex(({ id }) => id === node.self);
-    const sizeBytes = kv.level >= CHECKPOINT_FORMAT_LEVEL ? checkpointCostBytes(kv) : kv.dataBytes;
     return {
       settings: node.storage,
-      state: { applied: kv.applied, sizeBytes },
+      state: { applied: kv.applied, sizeBytes: checkpointCostBytes(kv) },
       log: sinceSnapshot,
       phase: rank < 0 ? 0 : rank / voters.length,
       diskFreeBytes: this.#diskFreeBytes,
@@ -350,9 +348,8 @@ export class Snapshots {
    * the replay would be stuck.
    */
   get #startNeedsValues(): boolean {
-    const { applier: { kv, lastReader }, raft, retention } = this.#context;
-    return lastReader > retention.newestIndex && raft.membership.voters.length === 1 &&
-      kv.level >= CHECKPOINT_FORMAT_LEVEL;
+    const { applier: { lastReader }, raft, retention } = this.#context;
+    return lastReader > retention.newestIndex && raft.membership.voters.length === 1;
   }
 
   readonly #diskFreeBytes = (): number => {

@@ -1,7 +1,6 @@
 /**
  * Takes snapshots of this node's own state. A frozen view of the state machine is written block by
- * block while the node continues to work. From format level 4 on a snapshot is a checkpoint. Below
- * that it is an image, which older versions of Keva can read after a downgrade.
+ * block while the node continues to work. It is a checkpoint: the values stay in their files.
  */
 
 import {
@@ -14,11 +13,9 @@ import {
   ok,
   type Result,
 } from "../../base/mod.ts";
-import { CHECKPOINT_FORMAT_LEVEL } from "../../model/mod.ts";
-import { imageBlocks, type SnapshotData, UnreadableError } from "../../state/kv/mod.ts";
+import type { SnapshotData } from "../../state/kv/mod.ts";
 import type { SnapshotRef } from "../../consensus/raft/mod.ts";
 import {
-  damagedValueError,
   describeWithoutRemedy,
   fromDiskError,
   type SnapshotStore,
@@ -96,8 +93,7 @@ export class Snapshotter {
     const ms = this.#clock.now() - startedAt;
     this.failure = written.ok ? undefined : written.error;
     if (!written.ok) {
-      const isUrgent = written.error.code === "full" &&
-        snapshotData.level >= CHECKPOINT_FORMAT_LEVEL;
+      const isUrgent = written.error.code === "full";
       const soonMs = isUrgent ? Math.max(FULL_RETRY.msMin, FULL_RETRY.toDuration * ms) : Infinity;
       this.#retryAt = this.#clock.now() + Math.min(RETRY_MS, soonMs);
       this.#failed++;
@@ -141,17 +137,13 @@ export class Snapshotter {
   ): Promise<Result<number, StorageError> | null> {
     const { values } = this.#store;
     const { level, files, liveFiles, digest } = snapshotData;
-    const isCheckpoint = level >= CHECKPOINT_FORMAT_LEVEL;
-    const created = this.#store.create(ref, level, isCheckpoint ? liveFiles : undefined);
+    const created = this.#store.create(ref, level, liveFiles);
     if (!created.ok) return created;
     const writer = created.value;
     try {
-      const syncing = values.sync(isCheckpoint ? files : []);
+      const syncing = values.sync(files);
       const blocks = (this.#reading = snapshotData).blocks();
-      const bytes = await this.#writeBlocks(
-        writer,
-        isCheckpoint ? blocks : imageBlocks(blocks, values),
-      );
+      const bytes = await this.#writeBlocks(writer, blocks);
       // After `abandon` the blocks end early, so the file is incomplete and must not be finished.
       if (!this.isReading) return null;
       this.#reading = undefined;
@@ -160,9 +152,6 @@ export class Snapshotter {
       if (!synced.ok) return err(fromDiskError(synced.error));
       const finished = await writer.finish(digest);
       return finished.ok ? bytes : finished;
-    } catch (error) {
-      if (!(error instanceof UnreadableError)) throw error;
-      return this.isReading ? err(damagedValueError(error.unreadable)) : null;
     } finally {
       this.#reading = undefined;
       writer.abort();
@@ -171,11 +160,11 @@ export class Snapshotter {
 
   async #writeBlocks(
     writer: SnapshotWriter,
-    blocks: Iterable<readonly Uint8Array[]> | AsyncIterable<readonly Uint8Array[]>,
+    blocks: Iterable<readonly Uint8Array[]>,
   ): Promise<Result<number, StorageError> | null> {
     let [bytes, pausedAtBytes] = [0, 0];
     const pace = new Pacer(this.#clock);
-    for await (const block of blocks) {
+    for (const block of blocks) {
       if (this.#isClosed || !this.isReading) return null;
       const appended = await writer.append(...block);
       if (!appended.ok) return appended;

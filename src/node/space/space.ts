@@ -5,7 +5,6 @@
  */
 
 import { type Disk, DiskError, rareBranch } from "../../base/mod.ts";
-import { CHECKPOINT_FORMAT_LEVEL } from "../../model/mod.ts";
 import {
   describeStorageError,
   SPARE_STEP_BYTES,
@@ -160,7 +159,7 @@ export class DiskSpace {
    * because a burst could fill the disk between two measurements.
    */
   admit(bytes: number): boolean {
-    if (!this.hasReserve && this.#mayHaveReserve) this.measure();
+    if (!this.hasReserve && this.#spare !== undefined) this.measure();
     if (this.hasReserve && this.roomBytes <= 0) this.#setBudget({ ...this.#budget, isLow: true });
     if (this.lacks(bytes)) return false;
     this.#admittedBytes += bytes;
@@ -233,7 +232,7 @@ export class DiskSpace {
     }
     this.#admittedBytes = 0;
     this.#setBudget(computeBudget({
-      hasReserve: this.#mayHaveReserve,
+      hasReserve: this.#spare !== undefined,
       freeBytes: freeBytes - values.unwrittenBytes - comingBytes,
       spareBytes: this.#spare?.sizeBytes ?? 0,
       storedBytes: values.sizeBytes() + wal.status().sizeBytes + comingBytes,
@@ -255,10 +254,6 @@ export class DiskSpace {
     const { inFlight, raft, state } = this.#context;
     if (raft.role !== "leader") return raft.unwrittenBytes + raft.uncommittedBytes;
     return inFlight.after(state().applied);
-  }
-
-  get #mayHaveReserve(): boolean {
-    return this.#spare !== undefined && this.#context.state().level >= CHECKPOINT_FORMAT_LEVEL;
   }
 
   get #freeBytes(): number {

@@ -12,7 +12,7 @@ import {
   type Result,
   shellWord,
 } from "../../base/mod.ts";
-import { LEVELS, REGISTRY_FORMAT_LEVEL } from "../../model/mod.ts";
+import { LEVELS } from "../../model/mod.ts";
 import { entryOf, registryFromBackup, type StoredRegistry } from "../../consensus/members/mod.ts";
 import {
   KeyedTransport,
@@ -52,8 +52,8 @@ import { FormerHistories } from "../history/formers.ts";
 
 /**
  * While the disk is full, values that cannot be written stay in memory, up to this share of the
- * memory limit. The share covers the default data quota of Keva 0.2.0, so a node upgraded from that
- * release can load all its data even on a full disk.
+ * memory limit. The share covers the default data quota of Keva 0.2.0, whose snapshots have all
+ * values, so that such a directory can be loaded.
  */
 const FULL_DISK_SHARE = 0.45;
 
@@ -109,7 +109,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
   }
   const { state, level, registry } = found.value;
   logRecovery(ports.log, directory, state.ref.position.index);
-  directory.raiseLevel(level.min); // the previous run may have crashed before doing so
+  directory.raiseLevel(level.stored); // the previous run may have crashed before doing so
   const recovered = latestMembership(directory);
   const starts = new PeerBootRecordFile(options);
   const links = new Links({
@@ -180,9 +180,6 @@ async function initialState(
   const { kv } = state.value;
   const level = new ClusterFormatLevel(levelMax, kv, entries);
   const registry = new LocalRegistry(options, directory.identity, kv);
-  // Having a member registry proves that the cluster is at least at this format level. A new
-  // member's log may not show that yet, because the member gets the registry before the log.
-  if (registry.newest !== null) level.raise(REGISTRY_FORMAT_LEVEL);
   if (registry.removal !== null) return err({ reason: registry.removal, isPermanent: true });
   const old = registryFromBackup(kv, registry.cluster);
   const mismatch = checkFormatLevelSupported(level) ??

@@ -17,7 +17,6 @@
  */
 
 import { assert } from "../../base/mod.ts";
-import { TIME_CORRECTION_FORMAT_LEVEL } from "../../model/mod.ts";
 import { recordTimeJumpCommand, type TimeJump, type Write } from "../../state/kv/mod.ts";
 import { majority, type NodeId } from "../../consensus/raft/mod.ts";
 import type { NodeStatus } from "../../model/wire/mod.ts";
@@ -148,11 +147,7 @@ export class ClusterTime {
 
   /** How much time has certainly passed since the cluster time `sinceMs`; see `age.ts`. */
   readonly certainAgeMs = (sinceMs: number): number => {
-    const { timeMs, level, timeSetting: { jumps } } = this.#context.state();
-    // Older format levels neither record nor undo jumps of cluster time, so `nowMs()` is trusted.
-    if (level < TIME_CORRECTION_FORMAT_LEVEL && this.isKnown) {
-      return certainAgeMs({ nowMs: this.nowMs(), jumps }, sinceMs);
-    }
+    const { timeMs, timeSetting: { jumps } } = this.#context.state();
     // Forward jumps of cluster time must not count as age. A follower can learn a new time from the
     // leader before it applies the entry that records the jump. So this uses the time of the last
     // applied command, plus the monotonic time since then.
@@ -219,7 +214,7 @@ export class ClusterTime {
 
   #takeFromClocks(): void {
     const { log, state } = this.#context;
-    const { applied: revision, timeMs: fromMs, level, timeSetting } = state();
+    const { applied: revision, timeMs: fromMs, timeSetting } = state();
     const clocks = this.#clocksAheadMs;
     const clocksMs = Math.floor(this.#monotonicMs() + medianOf(clocks));
     // Advance cluster time by the downtime: the gap between the last applied command and the wall
@@ -236,9 +231,7 @@ export class ClusterTime {
         behindMs: fromMs - toMs,
       });
     }
-    const isJump = level >= TIME_CORRECTION_FORMAT_LEVEL && fromMs > 0 &&
-      toMs - fromMs >= JUMP_MS_MIN;
-    if (isJump) this.#jump = { revision, fromMs, toMs };
+    if (fromMs > 0 && toMs - fromMs >= JUMP_MS_MIN) this.#jump = { revision, fromMs, toMs };
   }
 
   get #clocksAheadMs(): number[] {

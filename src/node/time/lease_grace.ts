@@ -21,7 +21,6 @@
  */
 
 import { limits } from "../../base/mod.ts";
-import { TIME_CORRECTION_FORMAT_LEVEL } from "../../model/mod.ts";
 import { type Lease, SettingRecord, type Write } from "../../state/kv/mod.ts";
 import { RESTING_TICKS_MAX } from "../core/ticker.ts";
 import type { NodeContext } from "../core/context.ts";
@@ -133,7 +132,6 @@ export class LeaseGrace {
   takeCommand(): Write | null {
     const [served] = this.#served;
     if (served === undefined || served.servedMs < served.storedMs + STORE_INTERVAL_MS) return null;
-    if (this.#context.state().level < TIME_CORRECTION_FORMAT_LEVEL) return null;
     served.storedMs = served.servedMs;
     return { checks: [], mutations: [GRACE.set(served)] };
   }

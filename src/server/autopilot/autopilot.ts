@@ -5,13 +5,7 @@ import type { Node } from "../../node/mod.ts";
 import { AutopilotRpcChannel } from "./channel.ts";
 import { answerFoundingRequest, type AutopilotParts, requestFoundingConsent } from "./founding.ts";
 import { answerInvitationRequest, joinReplicas } from "./joining.ts";
-import {
-  type Answer,
-  refusal,
-  type ReplicaReportRequest,
-  type Report,
-  type Request,
-} from "./messages.ts";
+import { type Answer, refusal, type Report, type Request } from "./messages.ts";
 import type { AutopilotOptions } from "./options.ts";
 import { joinProblemsInOneLine, surveyReplicas } from "./survey.ts";
 import { Maintenance } from "./maintenance.ts";
@@ -154,14 +148,14 @@ export class Autopilot {
 
   #answer(request: Request): Promise<Answer> {
     const { options } = this.#parts;
-    if (request.kind === "look") return Promise.resolve(this.#report(request));
+    if (request.kind === "look") return Promise.resolve(this.#report());
     if (request.kind === "claim") return answerFoundingRequest(this.#parts, request);
     return this.#maintenance === null
       ? Promise.resolve(refusal(`the node of ${options.self} does not run`))
       : answerInvitationRequest(options, this.#maintenance.node, request);
   }
 
-  #report({ wantsHistory }: ReplicaReportRequest): Report {
+  #report(): Report {
     const { options: { self: name }, volume } = this.#parts;
     const node = this.#maintenance?.node;
     // A cluster that is still being founded is not reported as data, because founding may start
@@ -174,7 +168,7 @@ export class Autopilot {
       holds: hasData ? "data" : volume.state.hasSeenCluster ? "memory" : "nothing",
       hasLeader: node !== undefined && node.leader !== null && isFit(node),
       registry: node?.registry ?? null,
-      history: wantsHistory ? node?.logHistory : undefined,
+      history: node?.logHistory,
     };
   }
 }

@@ -20,7 +20,7 @@ import {
   type Result,
   type SecureEndpoint,
 } from "../../base/mod.ts";
-import { AUTOPILOT_FORMAT_LEVEL, LEVELS } from "../../model/mod.ts";
+import { LEVELS } from "../../model/mod.ts";
 import {
   answerCall,
   call,
@@ -30,7 +30,6 @@ import {
 import { type Answer, decodeMessage, encodeMessage, refusal, type Request } from "./messages.ts";
 import type { AutopilotOptions } from "./options.ts";
 
-const LEVELS_OF_CALLS = { min: AUTOPILOT_FORMAT_LEVEL, max: LEVELS.max };
 const NO_ID = new Uint8Array(16);
 const OTHER_KEY = "has another secret, --dns or cluster.name";
 
@@ -87,7 +86,7 @@ export class AutopilotRpcChannel {
       });
     }
     const side = { ports, self: role("caller") };
-    const called = await call(side, dialed.value, (level) => encodeMessage(request, level));
+    const called = await call(side, dialed.value, encodeMessage(request));
     if (!called.ok) return err({ reason: `${where} does not answer` });
     const answer = decodeMessage(called.value.body);
     if (answer.ok && answer.value.kind === "refusal") {
@@ -123,5 +122,5 @@ async function dial(
 
 /** The identity for the handshake. It has no node name, so that equal names do not clash. */
 function role(id: "caller" | "replica"): SelfIdentity {
-  return { id, cluster: NO_ID, directory: NO_ID, boot: 0, levels: LEVELS_OF_CALLS };
+  return { id, cluster: NO_ID, directory: NO_ID, boot: 0, levels: LEVELS };
 }

@@ -14,7 +14,6 @@
  */
 
 import { type ByteReader, ByteWriter, decode, type Result, utf8 } from "../../base/mod.ts";
-import { TERM_ID_FORMAT_LEVEL } from "../../model/mod.ts";
 import {
   type MemberRegistry,
   readRegistry,
@@ -58,7 +57,7 @@ export type ReplicaInvitationRequest = {
   readonly asOf: number;
 };
 
-export type ReplicaReportRequest = { readonly kind: "look"; readonly wantsHistory?: boolean };
+export type ReplicaReportRequest = { readonly kind: "look" };
 
 export type Request = ReplicaReportRequest | FoundingRequest | ReplicaInvitationRequest;
 
@@ -74,12 +73,11 @@ export function refusal(reason: string): Answer {
   return { kind: "refusal", reason };
 }
 
-/** Encodes a message. For a request, `level` is the receiver's highest format level. */
-export function encodeMessage(message: Request | Answer, level = 0): Uint8Array {
+export function encodeMessage(message: Request | Answer): Uint8Array {
   const writer = new ByteWriter().u8(KINDS[message.kind]);
   switch (message.kind) {
     case "look":
-      return (level >= TERM_ID_FORMAT_LEVEL ? writer.u8(1) : writer).finish();
+      return writer.u8(1).finish(); // Without it, 0.4.0 leaves the history out of its report.
     case "promise":
       return writer.finish();
     case "claim":
@@ -107,7 +105,8 @@ export function decodeMessage(bytes: Uint8Array): Result<Request | Answer, strin
 function readMessage(reader: ByteReader): Request | Answer {
   switch (reader.tag(Object.values(KINDS), "kind of message")) {
     case KINDS.look:
-      return { kind: "look", wantsHistory: reader.remaining > 0 && reader.flag() };
+      reader.flag();
+      return { kind: "look" };
     case KINDS.claim: {
       const claim = reader.text();
       return {

@@ -11,13 +11,7 @@ import {
   ok,
   type Result,
 } from "../../base/mod.ts";
-import {
-  ETCD_API_FORMAT_LEVEL,
-  FORMER_BYTES_MAX,
-  KEPT_TYPES_FORMAT_LEVEL,
-  QUOTA_FORMAT_LEVEL,
-  SHARING_FORMAT_LEVEL,
-} from "../../model/mod.ts";
+import { FORMER_BYTES_MAX, hasFeature } from "../../model/mod.ts";
 import { isStep } from "./commands/action_codec.ts";
 import {
   decodeOriginalOutcome,
@@ -71,6 +65,7 @@ import type {
   Transaction,
   Write,
 } from "./types.ts";
+import { ETCD_API_FORMAT_LEVEL, SHARING_FORMAT_LEVEL } from "./old_levels.ts";
 
 /** Carries out a command that was planned. */
 export type Plan = () => OriginalOutcome;
@@ -367,12 +362,12 @@ export class Executor {
     }
     this.#data.isCounting = isCounting;
     this.hasOwners = this.#state.level >= SHARING_FORMAT_LEVEL;
-    this.keepsTypes = this.#state.level >= KEPT_TYPES_FORMAT_LEVEL;
+    this.keepsTypes = hasFeature(this.#state, "keptTypes");
     if (this.hasOwners) this.#data.requests.separateCallers();
   }
 
   #followQuota(): void {
-    this.quotas = this.#state.level < QUOTA_FORMAT_LEVEL ? new Map() : memberQuotas(this.#state);
+    this.quotas = memberQuotas(this.#state);
     const all = [...this.quotas.values()];
     this.quotaBytes = Math.min(...all.map(({ bytes }) => bytes));
     this.keyQuotaBytes = Math.min(...all.map(({ keyBytes = Infinity }) => keyBytes));

@@ -3,7 +3,7 @@
  * `setting`, whose body is the level as u8. Level 1 has no settings.
  */
 
-import { LEVELS } from "../../model/mod.ts";
+import { FIRST_LEVEL } from "../../model/mod.ts";
 import { decodeCommand, WRITE_COMMAND_TAG } from "./commands/command.ts";
 import { recordsChangedBy } from "./commands/footprint.ts";
 import { SettingRecord } from "./record_table.ts";
@@ -66,5 +66,5 @@ export function checkCommandSupported(command: Uint8Array, levelMax: number): st
 }
 
 function readLevel(body: Uint8Array | undefined): number {
-  return body?.[0] ?? LEVELS.min;
+  return body?.[0] ?? FIRST_LEVEL;
 }

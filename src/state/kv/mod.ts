@@ -28,7 +28,6 @@ export {
   keysReadBy,
   leasesNamedBy,
   recordsChangedBy,
-  requiredLevel,
   visitFootprint,
   writingStepsOf,
 } from "./commands/footprint.ts";

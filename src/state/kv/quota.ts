@@ -14,7 +14,7 @@
  */
 
 import { type Account, latin1Text, limits, utf8 } from "../../base/mod.ts";
-import { ITEM_QUOTA_BYTES, QUOTA_RECORDS_FORMAT_LEVEL } from "../../model/mod.ts";
+import { ITEM_QUOTA_BYTES } from "../../model/mod.ts";
 import { leaseIdOfLifetime, type Leases } from "./items/leases.ts";
 import { RecordTable, SettingRecord } from "./record_table.ts";
 import type { KeyMutation, LeaseId, Mutation, RecordSource, StoredItem, Write } from "./types.ts";
@@ -25,7 +25,6 @@ export type Quota = { readonly bytes: number; readonly keyBytes?: number };
 /** The quota of each member, by the id of its data directory. */
 export type MemberQuotas = ReadonlyMap<string, Quota>;
 
-type Source = RecordSource & { readonly level: number };
 type Data = {
   readonly usedBytes: number;
   readonly usedKeyBytes: number;
@@ -165,7 +164,7 @@ export function changesOf(data: Pick<Data, "find">, mutations: readonly Mutation
 }
 
 /** The quotas of all members, from one record per member or (format level 3) one for all. */
-export function memberQuotas(source: Source): MemberQuotas {
+export function memberQuotas(source: RecordSource): MemberQuotas {
   return new Map([...SHARED.get(source) ?? [], ...ownQuotas(source)]);
 }
 
@@ -173,11 +172,8 @@ export function memberQuotas(source: Source): MemberQuotas {
  * A command that replaces the stored quotas, or null if they are equal already. The command has no
  * effect if another one changes them first.
  */
-export function setQuotasCommand(source: Source, quotas: MemberQuotas): Write | null {
-  const isShared = source.level < QUOTA_RECORDS_FORMAT_LEVEL;
-  const next = isShared ? smallestThatFit(quotas) : quotas;
-  if (differences(memberQuotas(source), next).length === 0) return null;
-  if (isShared) return SHARED.update(source, next);
+export function setQuotasCommand(source: RecordSource, quotas: MemberQuotas): Write | null {
+  if (differences(memberQuotas(source), quotas).length === 0) return null;
   const changed = differences(ownQuotas(source), quotas);
   const checks = changed.map((directory) => OWN.unchanged(source, directory));
   const mutations = changed.map((directory) => {
@@ -192,20 +188,8 @@ export function setQuotasCommand(source: Source, quotas: MemberQuotas): Write | 
   return { checks, mutations };
 }
 
-function ownQuotas(source: Source): MemberQuotas {
+function ownQuotas(source: RecordSource): MemberQuotas {
   return new Map(OWN.all(source).map(({ directory, quota }) => [directory, quota]));
-}
-
-/**
- * Drops the largest quotas until the rest fit into one record (97 members); only the smallest
- * applies anyway. All members must drop the same ones, or they would rewrite the record forever.
- */
-function smallestThatFit(quotas: MemberQuotas): MemberQuotas {
-  const kept = [...quotas].map(([directory, { bytes }]) => [directory, { bytes }] as const)
-    .sort(([a, one], [b, other]) => one.bytes - other.bytes || (a < b ? -1 : 1));
-  const bodyBytes = () => SHARED.toRecord(new Map(kept), 0).body.length;
-  while (bodyBytes() > limits.recordBodyBytesMax) kept.pop();
-  return new Map(kept);
 }
 
 /** The members (by the id of their data directory) whose quotas differ between `a` and `b`. */

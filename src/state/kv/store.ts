@@ -53,6 +53,7 @@ import type {
 } from "./types.ts";
 import { FormerHistory } from "./history/former.ts";
 import { Executor, outcomeOf, type Plan } from "./executor.ts";
+import { LEVELS } from "../../model/mod.ts";
 
 /** What a checkpoint needs to name one block of the history. */
 const HISTORY_BLOCK_BYTES = 48;
@@ -111,6 +112,11 @@ export class KvState {
   /** The cluster's format level: the version of the format of its log, files and messages. */
   get level(): number {
     return storedFormatLevel(this.#data.records);
+  }
+
+  /** Whether the level is one at which no node runs (`node/core/conversion.ts`). */
+  get needsConversion(): boolean {
+    return this.level < LEVELS.min;
   }
 
   /** The number of items. */

@@ -4,11 +4,17 @@
  */
 
 import { type Disk, DiskError, type DiskLock, err, type Result } from "../../base/mod.ts";
-import { EPOCH_FORMAT_LEVEL, LEVELS } from "../../model/mod.ts";
+import { FIRST_LEVEL } from "../../model/mod.ts";
 import { LOG_START, type Membership } from "../../consensus/raft/mod.ts";
 import { type StorageError, storageError, tryDisk } from "../format/errors.ts";
 import { FrameWriter } from "../format/frame.ts";
-import { deriveClusterId, identityBytes, identityPath, NO_EPOCH } from "../files/identity.ts";
+import {
+  deriveClusterId,
+  EPOCH_FORMAT_LEVEL,
+  identityBytes,
+  identityPath,
+  NO_EPOCH,
+} from "../files/identity.ts";
 import type { LogState } from "../format/log_shape.ts";
 import { incompleteIndexes, MARKER_FILES } from "../files/marker_files.ts";
 import { createSegment, ID_BYTES, writeDurably } from "../format/segment.ts";
@@ -75,7 +81,7 @@ export async function initialise(options: InitialiseOptions, start: LogState): P
   }
   const directory = joined?.id ?? random.bytes(ID_BYTES);
   const owner = { cluster: deriveClusterId(options), node, directory };
-  const levelMin = epoch === NO_EPOCH ? LEVELS.min : EPOCH_FORMAT_LEVEL;
+  const levelMin = epoch === NO_EPOCH ? FIRST_LEVEL : EPOCH_FORMAT_LEVEL;
   const level = Math.max(options.level ?? levelMin, levelMin);
   const frame = new FrameWriter(hash, level);
   const segment = await createSegment(disk, frame, {

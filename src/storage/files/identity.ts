@@ -4,11 +4,14 @@
  */
 
 import { ByteWriter, decode, type Disk, err, type Hash, ok, type Result } from "../../base/mod.ts";
-import { EPOCH_FORMAT_LEVEL, LEVELS } from "../../model/mod.ts";
+import { LEVELS } from "../../model/mod.ts";
 import type { NodeId } from "../../consensus/raft/mod.ts";
 import { type StorageError, storageError, tryDisk } from "../format/errors.ts";
 import { FrameWriter, parseFrame } from "../format/frame.ts";
 import { ID_BYTES, readOwner, writeOwner } from "../format/segment.ts";
+
+/** The epoch, which marks a restored cluster, is stored from this format level on. */
+export const EPOCH_FORMAT_LEVEL = 2;
 
 /** The identity of a data directory. `directory` is a random id that never changes. */
 export type Identity = {

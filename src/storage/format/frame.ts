@@ -13,7 +13,7 @@
  */
 
 import { assert, ByteWriter, concat, crc32Of, type Hash, limits } from "../../base/mod.ts";
-import { LEVELS } from "../../model/mod.ts";
+import { FIRST_LEVEL, LEVELS } from "../../model/mod.ts";
 
 export const HEADER_BYTES = 32;
 const SECTOR_BYTES = 512;
@@ -86,7 +86,7 @@ export class FrameWriter {
   version: number;
   readonly #hash: Hash;
 
-  constructor(hash: Hash, version: number = LEVELS.min) {
+  constructor(hash: Hash, version: number = FIRST_LEVEL) {
     this.#hash = hash;
     this.version = version;
     this.begin();

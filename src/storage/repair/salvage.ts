@@ -5,7 +5,7 @@
  */
 
 import { bytesEqual, type DiskFile, EMPTY, err, ok, type Result } from "../../base/mod.ts";
-import { LEVELS } from "../../model/mod.ts";
+import { FIRST_LEVEL } from "../../model/mod.ts";
 import {
   committedTerm,
   type Entry,
@@ -207,7 +207,7 @@ function identityOf(owner?: DataFileOwner, snapshot?: SnapshotHead): Identity | 
   const cluster = (owner ?? snapshot)?.cluster;
   const { node = "", directory = new Uint8Array(ID_BYTES) } = owner ?? {};
   return cluster &&
-    { cluster, node, directory, epoch: NO_EPOCH, boot: 0, formatVersion: LEVELS.min };
+    { cluster, node, directory, epoch: NO_EPOCH, boot: 0, formatVersion: FIRST_LEVEL };
 }
 
 function* validBlocks(place: DirectoryContext, path: string): Generator<Uint8Array> {

@@ -78,26 +78,6 @@ http2Test(
 );
 
 http2Test(
-  "KV Connect: what the release cannot apply needs level 2",
-  { valueBytesMax: 10_000 },
-  async (client, { replica }) => {
-    const newer = [Array(129).fill(SET), [{ ...SET, type: MutationType.sum }], [{
-      ...SET,
-      type: MutationType.setStamped,
-    }]];
-    assert.match(await write(client, { mutations: Array(128).fill(SET) }), /^200 ./s);
-    for (const mutations of newer) {
-      assert.match(
-        await write(client, { mutations }),
-        /^409 .*keva upgrade finish/,
-      );
-    }
-    await replica.raiseLevel(2, Infinity);
-    for (const mutations of newer) assert.match(await write(client, { mutations }), /^200 ./s);
-  },
-);
-
-http2Test(
   "KV Connect: a watch sends keepalives, and ends on a node that is cut off",
   {},
   async (client, { replica }) => {

@@ -5,13 +5,12 @@ import { latin1Bytes, utf8 } from "../../../src/base/mod.ts";
 import { HttpCounters } from "../../../src/api/http/counters.ts";
 import { Router } from "../../../src/api/http/router.ts";
 import { routes } from "../../../src/api/mod.ts";
-import { raiseLevelCommand } from "../../../src/state/kv/mod.ts";
 import { Service } from "../../../src/api/service/mod.ts";
 import { FakeReplica } from "../../support/fake_replica.ts";
 import { MemoryLog } from "../../support/memory_log.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 
-Deno.test("POST /key says that a write was repeated once the upgrade is finished", async () => {
+Deno.test("POST /key says that a write was repeated", async () => {
   const replica = new FakeReplica();
   const service = new Service({ replica, clock: new VirtualClock() });
   const log = new MemoryLog();
@@ -26,7 +25,5 @@ Deno.test("POST /key says that a write was repeated once the upgrade is finished
     });
   const replayed = async () => (await post()).headers?.["Idempotency-Replayed"];
   assert.equal((await post()).status, 200);
-  assert.equal(await replayed(), undefined);
-  replica.change(...raiseLevelCommand([], 2).mutations);
   assert.equal(await replayed(), "true");
 });

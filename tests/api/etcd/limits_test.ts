@@ -2,9 +2,8 @@
 
 import assert from "node:assert/strict";
 import { limits } from "../../../src/base/mod.ts";
-import { http2Test } from "../http2/client.ts";
 import { request, statuses } from "../support.ts";
-import { ALL, bytes, EtcdClient, etcdTest, type Input, text } from "./support.ts";
+import { ALL, bytes, etcdTest, type Input, text } from "./support.ts";
 
 const KEY = bytes("a");
 
@@ -76,20 +75,6 @@ etcdTest(
       /^3 keva: .* more than 10000 items/,
     );
     assert.equal(replica.state.size, count);
-  },
-);
-
-http2Test(
-  "etcd's API: a cluster with older nodes is told to finish its upgrade",
-  {},
-  async (client, { replica }) => {
-    const etcd = new EtcdClient(client);
-    const refusal = /^9 keva: .*keva upgrade finish/;
-    assert.match(await etcd.statusOf("KV/Put", { key: KEY }) ?? "", refusal);
-    assert.match(await etcd.statusOf("KV/Range", { key: KEY, serializable: true }) ?? "", refusal);
-    assert.match(await etcd.statusOf("Lease/LeaseGrant", { TTL: 5 }) ?? "", refusal);
-    assert.match(await etcd.statusOf("Watch/Watch", {}) ?? "", refusal);
-    assert.deepEqual(replica.commands, []);
   },
 );
 

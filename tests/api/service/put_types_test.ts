@@ -2,14 +2,13 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/mod.ts";
-import { KEPT_TYPES_FORMAT_LEVEL } from "../../../src/model/mod.ts";
 import { nobody, Service } from "../../../src/api/service/mod.ts";
 import { FakeReplica } from "../../support/fake_replica.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 
 async function beforeUpgrade() {
   const replica = new FakeReplica();
-  await replica.raiseLevel(KEPT_TYPES_FORMAT_LEVEL - 1, 0);
+  await replica.raiseLevel(5 - 1, 0);
   const service = new Service({ replica, clock: new VirtualClock() });
   const put = async (key: string, text: string, idempotencyKey?: string) => {
     const request = {
@@ -43,7 +42,7 @@ Deno.test("a put that is repeated after the upgrade happens once", async () => {
   const { replica, put } = await beforeUpgrade();
   const both = async () => [await put("text", "a", "one"), await put("flag", "false", "two")];
   assert.deepEqual(await both(), ["done", "done"]);
-  await replica.raiseLevel(KEPT_TYPES_FORMAT_LEVEL, 0);
+  await replica.raiseLevel(5, 0);
   assert.deepEqual(await both(), ["replayed", "replayed"]);
   assert.equal(await put("text", "b", "one"), "idempotencyKeyReused");
 });

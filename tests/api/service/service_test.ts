@@ -457,7 +457,5 @@ Deno.test("Service recognises an append that was first sent with the former defa
     assert.ok(answer.ok);
     return answer.value.replayed === true;
   };
-  assert.deepEqual([await isReplayed(present, "a"), await isReplayed(former, "a")], [false, true]);
-  await replica.raiseLevel(3, Infinity);
   assert.deepEqual([await isReplayed(former, "b"), await isReplayed(present, "b")], [false, true]);
 });

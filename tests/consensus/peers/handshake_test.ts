@@ -103,15 +103,15 @@ Deno.test("checkGreeting() accepts members of this cluster that support its leve
   const self = identity("n1");
   const table: [greeting: Greeting, says: RegExp | null][] = [
     [greeting("n2", "n1"), null],
-    [greeting("n2", "n1", { levels: { min: 1, max: 1 } }), null],
+    [greeting("n2", "n1", { levels: { min: 1, max: 4 } }), null],
     [greeting("n2", "n1", { levels: { min: 2, max: 9 } }), null],
     [
       greeting("n2", "n1", { levels: { min: 8, max: 9 } }),
       /Keva on n1 is too old .* format version 8/,
     ],
     [
-      greeting("n2", "n1", { levels: { min: 0, max: 0 } }),
-      /Keva on n2 is too old .* format version 1/,
+      greeting("n2", "n1", { levels: { min: 3, max: 3 } }),
+      /Keva on n2 is too old .* format version 4/,
     ],
     [greeting("n2", "n1", { cluster: idBytes("other") }), /n2 belongs to cluster 6f74/],
     [greeting("n2", "n3"), /n2 wants to reach n3, but this is n1/],

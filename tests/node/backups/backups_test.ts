@@ -116,21 +116,6 @@ Deno.test("backups: their time is known after a change of leader, and after a re
   assert.equal(count(cluster), 2);
 });
 
-Deno.test("backups: with an older node, the place of the backups tells the last one", async () => {
-  const backup = { everyMs: EVERY_MS, keep: KEEP };
-  const cluster = new SimCluster({ nodes: 1, backup });
-  cluster.levelMax.set("n1", 1);
-  await cluster.start("n1");
-  await cluster.put("n1", "a", "1");
-  const last = await agreed(cluster);
-  assert.deepEqual(cluster.node("n1").state.records("setting"), []);
-  cluster.crash("n1");
-  await cluster.start("n1");
-  await cluster.clock.advance(SPREAD_MS);
-  assert.deepEqual(known(cluster), [{ ...last, atMs: last.atMs - last.atMs % 1000, by: "" }]);
-  assert.equal(count(cluster), 1);
-});
-
 Deno.test("backups: if a node fails, another makes the backup, and the reason is shown", async () => {
   const cluster = await started({
     prepareDisk: (disk) => {

@@ -525,15 +525,6 @@ Deno.test("continuous backup: changes that have filled the place give way to a f
   await assertNewestIsRestored(cluster, disk);
 });
 
-Deno.test("continuous backup: it waits for the end of an upgrade", async () => {
-  const backupDisk = new SimDisk();
-  const cluster = new SimCluster({ nodes: 1, backup: BACKUP, backupDisk });
-  cluster.levelMax.set("n1", 3);
-  await cluster.start("n1");
-  await write(cluster, 3, 10_000);
-  assert.deepEqual([statusOf(cluster), backupDisk.list(BACKUPS).length], [undefined, 1]);
-});
-
 for (const cause of ["an erasure", "a damaged segment"]) {
   Deno.test(`continuous backup: ${cause} deletes no log that is not saved yet`, async () => {
     const [cluster, disk] = await started({ nodes: 1 });

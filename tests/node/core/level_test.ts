@@ -10,14 +10,14 @@ function levels(cluster: SimCluster): number[] {
 
 async function raise(cluster: SimCluster): Promise<void> {
   const node = cluster.node(await cluster.follower());
-  const outcome = await cluster.wait(node.raiseLevel(2, cluster.clock.now() + 5_000));
+  const outcome = await cluster.wait(node.raiseLevel(LEVELS.max, cluster.clock.now() + 5_000));
   assert.ok(outcome.ok && outcome.value.kind === "writeApplied");
 }
 
-/** n3 has an older version, so the cluster was founded with level 1. `leads`: whether n3 leads. */
+/** n3 has an older version, so the cluster was founded with its level. `leads`: whether n3 leads. */
 async function withOldNode(leads = false): Promise<SimCluster> {
   const cluster = new SimCluster({ nodes: 3 });
-  cluster.levelMax.set("n3", 1);
+  cluster.levelMax.set("n3", LEVELS.min);
   for (const id of cluster.ids) await cluster.start(id);
   await cluster.ready();
   while ((await cluster.leader() === "n3") !== leads) {
@@ -37,13 +37,13 @@ Deno.test("a new cluster has the highest level that all its nodes support", asyn
   const mixed = await withOldNode();
   await mixed.put("n1", "a", "1");
   await mixed.clock.advance(5_000);
-  assert.deepEqual(levels(mixed), [1, 1, 1]);
+  assert.deepEqual(levels(mixed), [4, 4, 4]);
 });
 
 Deno.test("nodes can go back to an older version until the level is raised", async () => {
   const cluster = await withOldNode();
   await cluster.stop("n1");
-  cluster.levelMax.set("n1", 1);
+  cluster.levelMax.set("n1", LEVELS.min);
   assert.ok((await cluster.start("n1")).ok);
   await cluster.put("n1", "a", "1");
   for (const id of ["n1", "n3"]) {
@@ -53,24 +53,24 @@ Deno.test("nodes can go back to an older version until the level is raised", asy
   }
   await cluster.ready();
   await raise(cluster);
-  await cluster.clock.until(() => levels(cluster).every((level) => level === 2));
-  assert.ok(cluster.logged.get("n1")?.includes('level raised {"level":2,"to":2}'));
+  await cluster.clock.until(() => levels(cluster).every((level) => level === LEVELS.max));
+  assert.ok(cluster.logged.get("n1")?.includes('level raised {"level":5,"to":5}'));
   await cluster.stop("n1");
-  cluster.levelMax.set("n1", 1);
+  cluster.levelMax.set("n1", LEVELS.min);
   const started = await cluster.start("n1");
   assert.match(
     started.ok ? "started" : started.error.reason,
-    /data has format version 2, but this version/,
+    /data has format version 5, but this version/,
   );
 });
 
 Deno.test("a leader of an older version refuses to raise the level", async () => {
   const cluster = await withOldNode(true);
   const node = cluster.node(await cluster.follower());
-  const outcome = await cluster.wait(node.raiseLevel(2, cluster.clock.now() + 5_000));
+  const outcome = await cluster.wait(node.raiseLevel(LEVELS.max, cluster.clock.now() + 5_000));
   assert.match(
     outcome.ok ? "raised" : outcome.error.reason,
-    /cannot read .* it is of format version 2/,
+    /cannot read .* it is of format version 5/,
   );
 });
 
@@ -78,22 +78,24 @@ Deno.test("a node of an older version never receives the entry that raises the l
   const cluster = await withOldNode();
   await cluster.put("n1", "a", "1");
   await raise(cluster);
-  await cluster.clock.until(() => levels(cluster).filter((level) => level === 2).length === 2);
+  await cluster.clock.until(() =>
+    levels(cluster).filter((level) => level === LEVELS.max).length === 2
+  );
   await cluster.put("n1", "b", "2");
   await cluster.clock.advance(5_000);
   assert.deepEqual([...cluster.halted], []);
   const old = cluster.node("n3");
-  assert.equal(old.state.level, 1);
+  assert.equal(old.state.level, LEVELS.min);
   assert.match(old.status().trouble ?? "", /the version of Keva on n3 is too old for this cluster/);
   await cluster.stop("n3");
   cluster.levelMax.delete("n3");
   await cluster.start("n3");
-  await cluster.clock.until(() => cluster.node("n3").state.level === 2);
+  await cluster.clock.until(() => cluster.node("n3").state.level === LEVELS.max);
 });
 
 Deno.test("a node that catches up by a snapshot takes over its level", async () => {
   const cluster = new SimCluster({ nodes: 3, snapshotEntries: 20 });
-  for (const id of cluster.ids) cluster.levelMax.set(id, 1);
+  for (const id of cluster.ids) cluster.levelMax.set(id, LEVELS.min);
   for (const id of cluster.ids) await cluster.start(id);
   await cluster.ready();
   for (const id of cluster.ids) {
@@ -106,7 +108,7 @@ Deno.test("a node that catches up by a snapshot takes over its level", async () 
   await raise(cluster);
   for (let at = 0; at < 100; at++) await cluster.put("n1", `key ${at}`, "value");
   await cluster.start("n3");
-  await cluster.clock.until(() => cluster.node("n3").state.level === 2);
+  await cluster.clock.until(() => cluster.node("n3").state.level === LEVELS.max);
   await cluster.stop("n3");
-  assert.equal(cluster.disk("n3").read("data/identity", 4096)[5], 2);
+  assert.equal(cluster.disk("n3").read("data/identity", 4096)[5], LEVELS.max);
 });

@@ -31,12 +31,11 @@ async function writeMuch(cluster: SimCluster, id: string): Promise<void> {
 
 /** A cluster in which `wrong` has lost a write. */
 async function damaged(
-  options: SimClusterOptions & { readonly levelMax?: number },
+  options: SimClusterOptions,
   choose: (cluster: SimCluster) => Promise<string>,
 ): Promise<{ cluster: SimCluster; wrong: string; other: string }> {
   const cluster = new SimCluster(options);
   for (const id of cluster.ids) {
-    if (options.levelMax !== undefined) cluster.levelMax.set(id, options.levelMax);
     await cluster.start(id);
   }
   await cluster.ready();
@@ -150,17 +149,6 @@ digestTest("digests: a node that was down compares what it has missed", async ()
   await cluster.clock.until(() => cluster.node(wrong).metrics().timesDiverged === 1);
   await cluster.clock.until(() => new Set(cluster.digests()).size === 1);
   assert.equal(await cluster.get(wrong, "key"), "value");
-});
-
-digestTest("digests: nodes of level 1 are not asked", async () => {
-  const { cluster, wrong, other } = await damaged(
-    { nodes: 3, levelMax: 1 },
-    (cluster) => cluster.follower(),
-  );
-  await writeMuch(cluster, other);
-  await cluster.clock.advance(30_000);
-  assert.equal(cluster.node(wrong).status().wrongData, undefined);
-  assert.equal((await cluster.put(wrong, "key", "value")).ok, true);
 });
 
 digestTest("digests: a restart does not make a node forget that its data is wrong", async () => {

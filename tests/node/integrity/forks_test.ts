@@ -10,6 +10,7 @@ import {
 import { nobody, Service } from "../../../src/api/service/mod.ts";
 import { SimCluster, type SimClusterOptions } from "../../support/sim_cluster.ts";
 import type { SimDisk } from "../../support/sim_disk.ts";
+import { oldCluster } from "../../sim/old_clusters.ts";
 
 const OLDER = ["n1", "n2"];
 
@@ -40,14 +41,13 @@ async function changeLeader(cluster: SimCluster): Promise<void> {
   assert.notEqual(await cluster.leader(), before);
 }
 
-type Fork = { levelMax?: number; elections?: number; lost?: number; later?: number };
+type Fork = { elections?: number; lost?: number; later?: number };
 
 /** n1 and n2 go on from older copies. n3 has the writes `lost…`, and is still down. */
 async function forked(fork: Fork, options: Partial<SimClusterOptions> = {}): Promise<SimCluster> {
-  const { levelMax, elections = 0, lost = 5, later = 1 } = fork;
+  const { elections = 0, lost = 5, later = 1 } = fork;
   const cluster = new SimCluster({ nodes: 3, ...options });
   for (const id of cluster.ids) {
-    if (levelMax !== undefined) cluster.levelMax.set(id, levelMax);
     await cluster.start(id);
   }
   await cluster.ready();
@@ -84,8 +84,6 @@ const FORKS: Record<string, [Fork, Partial<SimClusterOptions>?]> = {
   "it would get a snapshot": [{ later: 4_300 }, { snapshotEntries: 50 }],
   "both have only snapshots of the fork": [{ lost: 30, later: 30 }, { snapshotEntries: 5 }],
   "the nodes have keys": [{ elections: 1 }, { isKeyed: true }],
-  "the cluster has level 3": [{ levelMax: 3 }],
-  "the cluster has level 1": [{ levelMax: 1, later: 20 }],
 };
 
 for (const [name, [fork, options]] of Object.entries(FORKS)) {
@@ -178,27 +176,6 @@ for (const isKeyed of [false, true]) {
     await assertStopsWith(cluster, "n1", "tried0");
     assert.deepEqual([...cluster.halted.keys()], ["n1"]);
   });
-
-  for (const count of [1, 30]) {
-    Deno.test(`forks: a copy of level 3 with ${count} writes gives way, ${keys} keys`, async () => {
-      const cluster = new SimCluster({ nodes: 1, isKeyed });
-      cluster.levelMax.set("n1", 3);
-      await cluster.start("n1");
-      await write(cluster, "common", 1);
-      const old = copies(cluster, ["n1"]);
-      cluster.levelMax.clear();
-      await restore(cluster, copies(cluster, ["n1"]));
-      await write(cluster, "before", 10);
-      assert.ok((await cluster.wait(cluster.node("n1").raiseLevel(4, Infinity))).ok);
-      for (const id of ["n2", "n3"]) await cluster.grow(id, "n1");
-      cluster.network.partition(["n1"], ["n2", "n3"]);
-      await restore(cluster, old);
-      await write(cluster, "alone", count);
-      cluster.network.heal();
-      await assertStopsWith(cluster, "n1", "alone0");
-      assert.deepEqual([...cluster.halted.keys()], ["n1"]);
-    });
-  }
 
   Deno.test(`forks: if both sides have grown, none serves until one stops, ${keys} keys`, async () => {
     const cluster = await SimCluster.started({ nodes: 1, isKeyed });
@@ -314,33 +291,15 @@ Deno.test("forks: unused invitations do not make a grown cluster forget its grow
   assert.deepEqual([...cluster.halted.keys()], ["n1"]);
 });
 
-Deno.test("forks: a former sole voter of level 3 notices by the member registry", async () => {
-  const cluster = new SimCluster({ nodes: 1 });
-  for (const id of ["n1", "n2", "n3"]) cluster.levelMax.set(id, 3);
-  await cluster.start("n1");
-  await cluster.clock.until(() => cluster.node("n1").registry !== null);
-  await cluster.clock.advance(1_000);
-  const old = copies(cluster, ["n1"]);
-  for (const id of ["n2", "n3"]) await cluster.grow(id, "n1");
+Deno.test("forks: a majority that is put back to before its conversion is noticed", async () => {
+  const { cluster } = await oldCluster(3);
+  const old = copies(cluster, ["n1", "n2"]);
+  for (const id of cluster.ids) await cluster.start(id);
+  await write(cluster, "lost", 5);
+  await cluster.stop("n3");
   await restore(cluster, old);
+  await write(cluster, "later", 20);
+  await cluster.start("n3");
   await cluster.clock.until(() => cluster.halted.size > 0);
-  await cluster.clock.advance(10_000);
-  assert.deepEqual([...cluster.halted.keys()], ["n1"]);
-  assert.ok((await cluster.put("n2", "key", "x", 20_000)).ok);
-});
-
-Deno.test("forks: an upgraded cluster gives its running term an id", async () => {
-  const cluster = new SimCluster({ nodes: 1 });
-  cluster.levelMax.set("n1", 3);
-  await cluster.start("n1");
-  await cluster.ready();
-  await cluster.stop("n1");
-  cluster.levelMax.clear();
-  await cluster.start("n1");
-  await cluster.ready();
-  const node = cluster.node("n1");
-  assert.equal(node.parts.raft.termStarts.length, 0, "level 3 has none");
-  assert.ok((await cluster.wait(node.raiseLevel(4, Infinity))).ok);
-  await cluster.clock.advance(1_000);
-  assert.deepEqual(node.parts.raft.termStarts.map(({ term }) => term), [node.term]);
+  assert.deepEqual([...cluster.halted.keys()], ["n3"]);
 });

@@ -211,14 +211,7 @@ Deno.test("a remembered request loses the values in its result, but is not appli
   await cluster.converged();
 });
 
-Deno.test("erasing needs a finished upgrade, and a late request erases nothing", async () => {
-  const old = new SimCluster({ nodes: 1 });
-  old.levelMax.set("n1", 3);
-  await old.start("n1");
-  await old.ready();
-  const refused = await old.wait(serviceOf(old, "n1").admin.eraseHistory(nobody));
-  assert.equal(refused.ok || refused.error.code, "upgradeIncomplete");
-
+Deno.test("a late request erases nothing", async () => {
   const cluster = await leaked({ nodes: 1 });
   const node = cluster.node("n1");
   const asOf = `${node.origin}.${node.state.applied}`;

@@ -20,11 +20,10 @@ const PASS_MS = 30_000;
 const textOf = (key: string) => `${key} `.repeat(40);
 
 /** The last 25 writes are of other keys, so that only the checkpoint has the values. */
-async function withData(options: SimClusterOptions, levelMax?: number): Promise<SimCluster> {
+async function withData(options: SimClusterOptions): Promise<SimCluster> {
   const small = { snapshotEntries: 25, segmentBytes: 2_048, cacheBytes: 0 };
   const cluster = new SimCluster({ ...small, ...options });
   for (const id of cluster.ids) {
-    if (levelMax !== undefined) cluster.levelMax.set(id, levelMax);
     await cluster.start(id);
   }
   await cluster.ready();
@@ -711,15 +710,6 @@ Deno.test("a replaced value is repaired from the history of another node", async
   await cluster.clock.advance(1_000);
   assert.ok(cluster.node("n1").state.history.floor < old.revision);
   assert.deepEqual(bytesOnDisk(cluster.disk("n1"), VALUES, old), utf8(textOf("k3")));
-});
-
-Deno.test("below format version 4, a node halts at a lost value, and has it again after a start", async () => {
-  const cluster = await withData({ nodes: 1 }, 3);
-  damage(cluster, "n1", "k3");
-  await cluster.clock.until(() => cluster.halted.has("n1"));
-  assert.match(cluster.halted.get("n1")!, /the value of "k3" cannot be read.*start the node again/);
-  valueOf(await cluster.start("n1"));
-  assert.equal(await read(cluster, "n1", "k3"), textOf("k3"));
 });
 
 Deno.test("a node halts if the file that it appends to is deleted, and then gets its values back", async () => {

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { limits, type Result, utf8 } from "../../../src/base/mod.ts";
-import { LEVELS } from "../../../src/model/mod.ts";
 import { invitationText, parseInvitation } from "../../../src/consensus/members/mod.ts";
 import type {
   MemberChangeOptions,
@@ -307,25 +306,6 @@ Deno.test("member changes: a node does not report its planned removal as a probl
     await cluster.clock.advance(10_000);
     assert.deepEqual(cluster.logged.get(id)?.filter((line) => line.includes("takes no part")), []);
   }
-});
-
-Deno.test("member changes: they wait for the end of an upgrade", async () => {
-  const cluster = new SimCluster({ nodes: 2 });
-  cluster.levelMax.set("n2", LEVELS.min);
-  for (const id of cluster.ids) await cluster.start(id);
-  await cluster.ready();
-  assert.match(reasonOf(await new Operator(cluster).remove("n2")), /after "keva upgrade finish"/);
-});
-
-Deno.test("member changes: a cluster of level 2 makes no invitation without a name", async () => {
-  const cluster = new SimCluster({ nodes: 2 });
-  cluster.levelMax.set("n2", 2);
-  for (const id of cluster.ids) await cluster.start(id);
-  await cluster.ready();
-  const operator = new Operator(cluster);
-  await operator.invite("n3");
-  const refused = await operator.ask((members, terms) => members.inviteSeveral(2, terms));
-  assert.match(reasonOf(refused), /after "keva upgrade finish"/);
 });
 
 Deno.test("member changes: a node with a key announces its new address itself", async () => {

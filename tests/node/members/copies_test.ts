@@ -6,10 +6,9 @@ import { openRecovery } from "../../../src/server/setup/mod.ts";
 import { disksOf } from "../../support/disks_of.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 
-async function started(levelMax?: number) {
+async function started() {
   const cluster = new SimCluster({ nodes: 3 });
   for (const id of cluster.ids) {
-    if (levelMax !== undefined) cluster.levelMax.set(id, levelMax);
     await cluster.start(id);
   }
   await cluster.ready();
@@ -37,23 +36,21 @@ async function assertHaltsForGood(cluster: SimCluster, id: string, why: RegExp):
   }
 }
 
-for (const levelMax of [1, 2, 3]) {
-  Deno.test(`a node that has lost acknowledged entries stays down, at level ${levelMax}`, async () => {
-    const { cluster, leader, follower, lagging } = await started(levelMax);
-    const copy = cluster.disk(follower).afterCrash("drop");
-    cluster.kill(lagging);
-    assert.ok((await cluster.put(leader, "key", "new")).ok);
-    cluster.kill(follower);
-    cluster.copyTo(follower, copy);
-    await cluster.start(follower);
-    await assertHaltsForGood(cluster, follower, /acknowledged entries were lost.*member replace/);
-    cluster.kill(leader);
-    await cluster.start(lagging);
-    await cluster.clock.advance(10_000);
-    await cluster.start(leader);
-    assert.equal(await cluster.get(lagging, "key", 30_000), "new");
-  });
-}
+Deno.test("a node that has lost acknowledged entries stays down", async () => {
+  const { cluster, leader, follower, lagging } = await started();
+  const copy = cluster.disk(follower).afterCrash("drop");
+  cluster.kill(lagging);
+  assert.ok((await cluster.put(leader, "key", "new")).ok);
+  cluster.kill(follower);
+  cluster.copyTo(follower, copy);
+  await cluster.start(follower);
+  await assertHaltsForGood(cluster, follower, /acknowledged entries were lost.*member replace/);
+  cluster.kill(leader);
+  await cluster.start(lagging);
+  await cluster.clock.advance(10_000);
+  await cluster.start(leader);
+  assert.equal(await cluster.get(lagging, "key", 30_000), "new");
+});
 
 for (const starts of [1, 3]) {
   Deno.test(`a node that was down refuses a copy from ${starts} starts ago, without a leader`, async () => {

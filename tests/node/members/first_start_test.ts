@@ -94,17 +94,6 @@ Deno.test("first start: a waiting node names the setting", async () => {
   }
 });
 
-Deno.test("first start: a node of an older version makes the others wait for all", async () => {
-  const cluster = new SimCluster({ nodes: 3, bootstrap: "majority" });
-  cluster.levelMax.set("n2", 3);
-  for (const id of ["n1", "n2"]) await cluster.start(id);
-  await cluster.clock.advance(LONG_MS);
-  assert.match(cluster.node("n1").status().trouble ?? "", /the version on n2 needs them all/);
-  await cluster.start("n3");
-  await cluster.ready();
-  assert.equal(cluster.node("n1").state.level, 3);
-});
-
 Deno.test("first start: emptied nodes found nothing while a node with data runs", async () => {
   const cluster = await begun(3);
   for (const id of ["n2", "n3"]) {

@@ -1,7 +1,7 @@
 /** The quota of clusters whose members differ in size. */
 
 import assert from "node:assert/strict";
-import { ByteWriter, latin1Text, utf8 } from "../../../src/base/mod.ts";
+import { ByteWriter, utf8 } from "../../../src/base/mod.ts";
 import type { Command } from "../../../src/state/kv/mod.ts";
 import {
   type Application,
@@ -14,6 +14,7 @@ import { SeededRandom } from "../../support/seeded_random.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 import { StoredBackup } from "../../support/stored_backup.ts";
 import { valueOf } from "../../support/value_of.ts";
+import { oldCluster } from "../../sim/old_clusters.ts";
 
 const MIB = 2 ** 20;
 /** With a key of three bytes, an item counts as 1,000 bytes. */
@@ -27,11 +28,10 @@ const APPLICATION: Application = {
   version: "0.3.0",
 };
 
-async function started(quotas: readonly number[], { levelMax = 3, seed = 1 } = {}) {
+async function started(quotas: readonly number[], { seed = 1 } = {}) {
   const cluster = new SimCluster({ nodes: quotas.length, snapshotEntries: 20, seed });
   for (const [at, id] of cluster.ids.entries()) {
     cluster.quotaBytes.set(id, quotas[at] as number);
-    cluster.levelMax.set(id, levelMax);
     await cluster.start(id);
   }
   await cluster.ready();
@@ -150,61 +150,28 @@ Deno.test("a node that is too small cannot join, but one like the members can", 
   await untilQuota(cluster, 7_900);
 });
 
-Deno.test("a cluster of level 2 gets no quota", async () => {
-  const cluster = await started([10_000], { levelMax: 2 });
-  assert.equal(await fill(cluster), 30);
-  assert.equal(cluster.node("n1").state.record("setting", "quota"), undefined);
-});
-
-Deno.test("a new node tells its quota only to members that can decode it", async () => {
-  const quotaBytes = 0x12_3456_789a;
-  for (const levelMax of [2, 3]) {
-    let sent = "";
-    const cluster = new SimCluster({
-      nodes: 1,
-      onSend: (_, __, bytes) => sent += latin1Text(bytes),
-    });
-    cluster.levelMax.set("n1", levelMax);
-    cluster.quotaBytes.set("n2", quotaBytes);
-    await cluster.start("n1");
-    await cluster.ready();
-    await cluster.grow("n2", "n1");
-    const encoded = latin1Text(new ByteWriter().u64(quotaBytes).finish());
-    assert.equal(sent.includes(encoded), levelMax === 3);
-  }
-});
-
 /** The quota and the quota for keys of a machine, all in MiB. */
-function quotasOf(level: number, [memory, disk]: (number | undefined)[], settings = {}): number[] {
+function quotasOf([memory, disk]: (number | undefined)[], settings = {}): number[] {
   const capacity = { memoryBytes: memory && memory * MIB, diskBytes: disk && disk * MIB };
-  return Object.values(ownQuota(settings, capacity, level) ?? {}).map((bytes) => bytes / MIB);
+  return Object.values(ownQuota(settings, capacity) ?? {}).map((bytes) => bytes / MIB);
 }
 
-Deno.test("below level 4, the quota follows from the settings or the memory, as in released versions", () => {
-  const mibOf = (memory: number, settings = {}) => quotasOf(3, [memory, 65_536], settings);
-  assert.deepEqual([128, 1_024, 8_192].flatMap((limit) => mibOf(limit)), [26, 279, 3_395]);
-  assert.deepEqual(mibOf(1_024, { historyBytes: 32 * MIB }), [376]);
-  assert.deepEqual(mibOf(1_024, { quotaBytes: 2_000 * MIB }), [2_000]);
-  assert.deepEqual(mibOf(384, { historyBytes: 16 * MIB }), [105]);
-  assert.deepEqual(mibOf(1_024 * 1_024), [64 * 1_024], "the heap has no room for more");
-});
-
-Deno.test("from level 4 on, the quota follows from the disk, and that for keys from the memory", () => {
-  const [bytes = 0, keyBytes = 0] = quotasOf(4, [1_024, 40_960]);
+Deno.test("the quota follows from the disk, and that for keys from the memory", () => {
+  const [bytes = 0, keyBytes = 0] = quotasOf([1_024, 40_960]);
   assert.deepEqual([bytes, keyBytes], [10_240, 390]);
   const items = 8 * 2 ** 30 / 4_096;
   assert.ok(items * (64 + 30 + 4_096) < bytes * MIB && items * (64 + 30) < keyBytes * MIB);
-  assert.deepEqual(quotasOf(4, [1_024, 40_950]), [10_240, 390], "a size that varies");
-  assert.deepEqual(quotasOf(4, [1_024, 3_072]), [1_024, 390], "what fitted into the memory");
-  assert.deepEqual(quotasOf(4, [1_024, 1_024]), [512, 390], "what fitted as two snapshots");
-  assert.deepEqual(quotasOf(4, [1_024, undefined]), [390, 390]);
-  assert.deepEqual(quotasOf(4, [undefined, 1_024]), [512]);
-  assert.deepEqual(quotasOf(4, [undefined, undefined]), []);
+  assert.deepEqual(quotasOf([1_024, 40_950]), [10_240, 390], "a size that varies");
+  assert.deepEqual(quotasOf([1_024, 3_072]), [1_024, 390], "what fitted into the memory");
+  assert.deepEqual(quotasOf([1_024, 1_024]), [512, 390], "what fitted as two snapshots");
+  assert.deepEqual(quotasOf([1_024, undefined]), [390, 390]);
+  assert.deepEqual(quotasOf([undefined, 1_024]), [512]);
+  assert.deepEqual(quotasOf([undefined, undefined]), []);
   const machine = [1_024, 40_960];
-  assert.deepEqual(quotasOf(4, machine, { historyBytes: 4_096 * MIB }), [10_240, 390]);
-  assert.deepEqual(quotasOf(4, machine, { cacheBytes: 256 * MIB }), [10_240, 279]);
-  assert.deepEqual(quotasOf(4, machine, { quotaBytes: 20_000 * MIB }), [20_000, 390]);
-  assert.deepEqual(quotasOf(4, machine, { quotaBytes: 500 * MIB }), [500, 500]);
+  assert.deepEqual(quotasOf(machine, { historyBytes: 4_096 * MIB }), [10_240, 390]);
+  assert.deepEqual(quotasOf(machine, { cacheBytes: 256 * MIB }), [10_240, 279]);
+  assert.deepEqual(quotasOf(machine, { quotaBytes: 20_000 * MIB }), [20_000, 390]);
+  assert.deepEqual(quotasOf(machine, { quotaBytes: 500 * MIB }), [500, 500]);
 });
 
 Deno.test("remembered requests lower the quota for keys", async () => {
@@ -224,14 +191,14 @@ Deno.test("remembered requests lower the quota for keys", async () => {
   await cluster.clock.until(() => node.metrics().status.ownKeyQuotaBytes === 135 * MIB);
 });
 
-Deno.test("at level 4, a member announces both quotas, and a new one needs room for data and keys", async () => {
-  const cluster = await started([10_000], { levelMax: 4 });
+Deno.test("a member announces both quotas, and a new one needs room for data and keys", async () => {
+  const cluster = await started([10_000]);
   cluster.host("n1").process.memoryLimitBytes = () => 512 * MIB;
   await fill(cluster);
   const { state } = cluster.node("n1");
   await cluster.clock.until(() => state.keyQuotaBytes === 167 * MIB);
   const refusalOf = (bytes: number, keyBytes: number) => {
-    const application = { ...APPLICATION, quotaBytes: 1, quotas: { bytes, keyBytes } };
+    const application = { ...APPLICATION, quota: { bytes, keyBytes } };
     return checkQuota(
       state,
       "n2",
@@ -243,22 +210,19 @@ Deno.test("at level 4, a member announces both quotas, and a new one needs room 
   assert.match(refusalOf(10_000, 600) ?? "", /of keys, but the cluster has 670 .* more memory/);
 });
 
-Deno.test("the quota stays when the level is raised, and then has a record for each member", async () => {
-  const cluster = await started([25_000, 10_000, 20_000]);
-  await fill(cluster);
+Deno.test("the shared record of format level 3 becomes one for each member", async () => {
+  const { cluster } = await oldCluster(3);
   for (const id of cluster.ids) {
-    cluster.levelMax.set(id, 4);
-    await restart(cluster, id);
-    await cluster.ready();
+    cluster.quotaBytes.set(id, 20_000);
+    await cluster.start(id);
   }
-  valueOf(await cluster.wait(cluster.node("n1").raiseLevel(4, cluster.clock.now() + 5_000)));
-  assert.equal(await fill(cluster), 10);
-  await restart(cluster, "n2", 30_000);
-  await untilQuota(cluster, 20_000);
-  const names = cluster.node("n1").state.records("setting").map(({ name }) => name);
-  assert.equal(names.filter((name) => name.startsWith("quota/")).length, 3);
-  assert.ok(!names.includes("quota"));
-  valueOf(await cluster.wait(cluster.node("n1").memberOperations.remove("n3", cluster.terms())));
-  cluster.ended("n3");
-  await untilQuota(cluster, 25_000);
+  const body = new ByteWriter().u8(1).text("ab").u64(10_000).finish();
+  const shared = { kind: "setRecord", of: "setting", name: "quota", body } as const;
+  const { state } = cluster.node("n1");
+  valueOf(
+    await cluster.wait(cluster.node("n1").execute({ checks: [], mutations: [shared] }, 30_000)),
+  );
+  await fill(cluster);
+  await cluster.clock.until(() => state.quotas.size === 3 && !state.record("setting", "quota"));
+  assert.equal(state.quotaBytes, 20_000);
 });

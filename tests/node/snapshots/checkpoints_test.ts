@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { sleep, utf8 } from "../../../src/base/mod.ts";
-import { CHECKPOINT_FORMAT_LEVEL, LEVELS } from "../../../src/model/mod.ts";
+import { LEVELS } from "../../../src/model/mod.ts";
 import { SimCluster, type SimClusterOptions, VALUES } from "../../support/sim_cluster.ts";
 import { StoredBackup } from "../../support/stored_backup.ts";
 import { valueOf } from "../../support/value_of.ts";
@@ -200,26 +200,6 @@ checkpointTest("an idle node frees unused value files", { nodes: 1 }, async (clu
   valueOf(await cluster.start(id));
   await cluster.ready();
   assert.equal(cluster.peek(id, "key 10"), "a 10".padEnd(VALUE_BYTES));
-});
-
-Deno.test("before the upgrade is finished, snapshots are images, and a stop leaves no value files", async () => {
-  const cluster = new SimCluster({ ...OPTIONS, nodes: 1 });
-  cluster.levelMax.set("n1", CHECKPOINT_FORMAT_LEVEL - 1);
-  valueOf(await cluster.start("n1"));
-  await cluster.ready();
-  await cluster.clock.until(() => cluster.node("n1").state.level === CHECKPOINT_FORMAT_LEVEL - 1);
-  await cluster.stop("n1");
-  cluster.levelMax.clear();
-  valueOf(await cluster.start("n1"));
-  await cluster.ready();
-  await write(cluster, "n1");
-  await cluster.clock.advance(10_000);
-  assert.ok(!isCheckpoint(cluster, "n1") && bytesIn(cluster, "n1", VALUES) > DATA_BYTES / 2);
-  await cluster.stop("n1");
-  assert.deepEqual(cluster.disk("n1").list(VALUES), []);
-  valueOf(await cluster.start("n1"));
-  await cluster.ready();
-  assert.equal(cluster.peek("n1", "key 7"), "a 7".padEnd(VALUE_BYTES));
 });
 
 checkpointTest("one is taken early to shorten a start, but not while a follower needs the log", {

@@ -24,7 +24,6 @@ const SIZES: StoredSizes = {
     hasLoans: false,
   },
   snapshotBytes: 64 * MIB,
-  hasCheckpoints: true,
   dataBytes: 200 * MIB,
   logBytes: 10 * MIB,
   newestBytes: MIB,
@@ -90,7 +89,6 @@ const PLANS: [string, Partial<SnapshotFacts>, SnapshotReason | null][] = [
   ["growing data without a checkpoint", grownFrom(0), "start"],
   ["growing data after a large checkpoint", grownFrom(3 * MIB), null],
   ["many changes and an absent follower", { ...MANY, ...ABSENT }, null],
-  ["many changes in an old format", { ...MANY, sizes: { ...SIZES, hasCheckpoints: false } }, null],
   ["a start that needs values", { startNeedsValues: true, ...ABSENT }, "start"],
 ];
 

@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import { limits, type Log, ok, sleep } from "../../../src/base/mod.ts";
-import { CHECKPOINT_FORMAT_LEVEL } from "../../../src/model/mod.ts";
 import type { SnapshotData } from "../../../src/state/kv/mod.ts";
 import { Snapshotter } from "../../../src/node/snapshots/snapshotter.ts";
 import type { SnapshotStore } from "../../../src/storage/mod.ts";
 import { snapshotAt } from "../../storage/support.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
+import { LEVELS } from "../../../src/model/mod.ts";
 
 Deno.test("Snapshotter pauses for clients three times as long as it has worked", async () => {
   const clock = new VirtualClock();
@@ -19,7 +19,7 @@ Deno.test("Snapshotter pauses for clients three times as long as it has worked",
     store: { create: () => ok(writer), values: { sync: done } } as unknown as SnapshotStore,
   });
   const blocks = () => Array(100).fill([new Uint8Array(limits.snapshotBlockBytes)]);
-  const snapshotData = { level: CHECKPOINT_FORMAT_LEVEL, blocks, close: () => {} };
+  const snapshotData = { level: LEVELS.min, blocks, close: () => {} };
   const startedAt = clock.now();
   let isDurable = false;
   void snapshotter.take(snapshotAt(1, 1), snapshotData as unknown as SnapshotData).then((is) =>

@@ -93,9 +93,9 @@ Deno.test("A node halts if its log is damaged between recovery and applying", as
 
 Deno.test("A node knows the level in its log before it applies that", async () => {
   const { cluster, id } = await withLongLog();
-  cluster.levelMax.set(id, 2);
+  cluster.levelMax.set(id, 4);
   assert.match(
     failure(await cluster.start(id)).reason,
-    /has format version 5, .* supports only those up to 2/,
+    /has format version 5, .* supports only those up to 4/,
   );
 });

@@ -8,7 +8,6 @@
  */
 
 import assert from "node:assert/strict";
-import { CHANGES_FORMAT_LEVEL } from "../../../src/model/mod.ts";
 import { parseChangeFileName } from "../../../src/storage/backup/format/name.ts";
 import { BACKUPS, type SimCluster } from "../../support/sim_cluster.ts";
 import type { SimDisk } from "../../support/sim_disk.ts";
@@ -54,8 +53,8 @@ export class BackupGaps {
   check(): void {
     const { cluster, disk, isShortOfSpace, hasLostFiles } = this.#options;
     for (const id of cluster.running) {
-      const { leader, state } = cluster.node(id);
-      if (isShortOfSpace(id) || state.level < CHANGES_FORMAT_LEVEL) this.excuse(id);
+      const { leader } = cluster.node(id);
+      if (isShortOfSpace(id)) this.excuse(id);
       if (leader === id) this.#excused = Math.max(this.#excused, this.#lacking.get(id) ?? 0);
     }
     if (disk.syncCount !== this.#syncCount && !hasLostFiles()) this.#checkFiles();

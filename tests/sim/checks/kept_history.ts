@@ -5,7 +5,6 @@
  */
 
 import assert from "node:assert/strict";
-import { CHECKPOINT_FORMAT_LEVEL } from "../../../src/model/mod.ts";
 import { ERASURE } from "../../../src/state/kv/mod.ts";
 import type { Node } from "../../../src/node/mod.ts";
 import type { ActorOptions } from "../actor.ts";
@@ -26,8 +25,6 @@ export class KeptHistory {
   readonly #excused = new Map<string, number>();
   /** The last erasure that each node was seen to have finished. */
   readonly #erased = new WeakMap<Node, number>();
-  /** The level of each node at the last check. */
-  readonly #levels = new WeakMap<Node, number>();
   #isActive: boolean;
 
   constructor(options: Options) {
@@ -53,10 +50,7 @@ export class KeptHistory {
     const states = cluster.running.map((id) => cluster.node(id).state);
     const oldest = Math.min(...states.map(({ history }) => history.floor));
     return !this.#isActive || swarm.hasSmallDisks ||
-      states.every((state) =>
-        state.level < CHECKPOINT_FORMAT_LEVEL ||
-        state.history.floor <= Math.max(oldest, ERASURE.revision(state))
-      );
+      states.every((state) => state.history.floor <= Math.max(oldest, ERASURE.revision(state)));
   }
 
   check(): void {
@@ -64,12 +58,7 @@ export class KeptHistory {
     const { cluster, swarm, timeline, isInTrouble } = this.#options;
     for (const id of cluster.running) {
       const node = cluster.node(id);
-      const { level, history: { floor, floorCause } } = node.state;
-      // A node can begin a snapshot without history and then raise its level, all in one step.
-      if (Math.min(level, this.#levels.get(node) ?? level) < CHECKPOINT_FORMAT_LEVEL) {
-        this.excuse(id);
-      }
-      this.#levels.set(node, level);
+      const { floor, floorCause } = node.state.history;
       const wasErasing = this.#wasErasing(node);
       if (node.state.isClosed || floor <= (this.#excused.get(id) ?? 0)) continue;
       const ageMs = Math.round(timeline.ageMs(floor));

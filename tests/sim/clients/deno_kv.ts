@@ -121,7 +121,6 @@ export class DenoKvClient {
       elseSteps: [],
     });
     if (!done.ok) return assert.notEqual(done.error.code, "stepFailed", done.error.detail);
-    assert.ok(service.level >= 2, "a step of level 2 was written at level 1");
     if (done.value.failedCheck !== null) return;
     this.#writes++;
     this.#revision = Math.max(this.#revision, done.value.revision);

@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { latin1Text, sleep, utf8 } from "../../../src/base/mod.ts";
-import { AUTHOR_FORMAT_LEVEL, CONFLICT_RULES } from "../../../src/model/mod.ts";
+import { CONFLICT_RULES } from "../../../src/model/mod.ts";
 import { prefixRange } from "../../../src/api/service/key_ranges.ts";
 import { nobody } from "../../../src/api/service/mod.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
@@ -75,11 +75,7 @@ export class Reverts {
     const [key, text] = [utf8(this.#prefix + name), `v${this.#writes++}`];
     const { [name]: old, ...others } = this.#known.at(-1)?.items ?? {};
     const deletes = old !== undefined && random.chance(1, 3);
-    const { cluster } = this.#options;
-    const hasJobs = cluster.running.every((id) =>
-      cluster.node(id).state.level >= AUTHOR_FORMAT_LEVEL
-    );
-    const asJob = hasJobs ? anyOf(random, JOBS) : undefined;
+    const asJob = anyOf(random, JOBS);
     const answer = await this.#ask<{ revision: number }>((service) =>
       deletes
         ? service.delete(nobody, key, { asJob })

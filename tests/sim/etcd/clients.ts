@@ -10,7 +10,6 @@
 
 import assert from "node:assert/strict";
 import { ok, type Result, sleep } from "../../../src/base/mod.ts";
-import { ETCD_API_FORMAT_LEVEL } from "../../../src/model/mod.ts";
 import { type Command, forEachStep, type KeyValue, type Lease } from "../../../src/state/kv/mod.ts";
 import type { Node } from "../../../src/node/mod.ts";
 import { REFUSALS } from "../../../src/api/service/errors.ts";
@@ -118,11 +117,9 @@ export class EtcdClients {
   }
 
   #command(): Command {
-    const { random, actions, referee: { model } } = this.#options;
+    const { random, actions } = this.#options;
     const dice = random.below(20);
-    // Before the upgrade only Keva's own puts succeed.
-    const puts = model.level < ETCD_API_FORMAT_LEVEL ? 10 : 2;
-    if (dice < puts) return { checks: [], mutations: [actions.put()] };
+    if (dice < 2) return { checks: [], mutations: [actions.put()] };
     if (dice < 12) return { action: actions.write() };
     if (dice === 12) return { action: actions.compaction() };
     const action = actions.leaseAction();

@@ -6,7 +6,6 @@
  */
 
 import assert from "node:assert/strict";
-import { ETCD_API_FORMAT_LEVEL } from "../../../src/model/mod.ts";
 import type { Lease } from "../../../src/state/kv/mod.ts";
 import type { Node } from "../../../src/node/mod.ts";
 import { nativeHash } from "../../../src/server/platform/mod.ts";
@@ -51,9 +50,9 @@ export class Etcd {
 
   /** Whether all calls and leases have ended, and all events were delivered. */
   get isQuiet(): boolean {
-    const { level, leases } = this.#referee.model;
+    const { leases } = this.#referee.model;
     return this.#clients.running === 0 && leases.size === 0 &&
-      (level < ETCD_API_FORMAT_LEVEL || this.#watcher.isCurrent);
+      this.#watcher.isCurrent;
   }
 
   start(): void {

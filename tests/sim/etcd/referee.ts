@@ -5,7 +5,6 @@
 
 import assert from "node:assert/strict";
 import { latin1Text, utf8 } from "../../../src/base/mod.ts";
-import { ETCD_API_FORMAT_LEVEL } from "../../../src/model/mod.ts";
 import {
   type Command,
   decodeCommand,
@@ -13,7 +12,6 @@ import {
   ERASURE,
   formatLevelSetByCommand,
   type KvState,
-  leaseIdOfLifetime,
   type Outcome,
 } from "../../../src/state/kv/mod.ts";
 import {
@@ -93,16 +91,8 @@ export class Referee {
       formatLevelSetByCommand(payload) > model.level;
     if (ERASURE.revision(state) === state.applied) model.compacted = state.applied;
     if (!raises && !concernsModel(command)) return void model.apply(null, command.timeMs);
-    assert.ok(
-      model.level >= ETCD_API_FORMAT_LEVEL || !isOfLevel3(command),
-      `entry ${state.applied} is of level 3, but the cluster has level ${model.level}`,
-    );
     const leases = [...model.leases.keys()];
-    const wasCounting = model.level >= ETCD_API_FORMAT_LEVEL;
     const expected = model.apply(command, command.timeMs);
-    // The model does not know the items of other clients.
-    const isCounting = model.level >= ETCD_API_FORMAT_LEVEL;
-    if (isCounting && !wasCounting && state.size > 0) model.compacted = model.applied;
     assert.deepEqual(expectedOf(outcome), expected, `entry ${model.applied} has a wrong outcome`);
     assertSame(state, model, RANGE);
     const [text, entry] = [textOf(payload), { revision: model.applied, expected }];
@@ -119,11 +109,4 @@ function textOf(command: Uint8Array): string {
 function concernsModel(command: Command): boolean {
   const [first] = "mutations" in command ? command.mutations : [];
   return "action" in command || (first?.kind === "put" && latin1Text(first.key).startsWith(PREFIX));
-}
-
-function isOfLevel3(command: Command): boolean {
-  if (!("mutations" in command)) return "action" in command;
-  return command.mutations.some((one) =>
-    one.kind === "put" && leaseIdOfLifetime(one.lifetime) !== undefined
-  );
 }

@@ -241,8 +241,6 @@ export class Nemesis {
           fault === "wrongClock" &&
           (cluster.ids.length < 3 || swarm.memberChanges && swarm.etcdClients > 0)
         ) return;
-        // The frozen formats before level 4 cannot record a jump, so it expires idempotency keys.
-        if (fault === "wrongClocks" && swarm.counters > 0 && swarm.level < 4) return;
         this.#startWithWrongClocks(fault === "wrongClock" ? [id] : cluster.ids);
         return void undoLater(() => this.#setClocksRight());
       case "bitFlip":

@@ -5,7 +5,6 @@
 
 import assert from "node:assert/strict";
 import { DEFAULT_LEADER_PRIORITY } from "../../../src/base/mod.ts";
-import { CHANGES_FORMAT_LEVEL } from "../../../src/model/mod.ts";
 import type { Node } from "../../../src/node/mod.ts";
 import { assertLinearizable } from "../../lin/checker.ts";
 import { itemsIn } from "../../support/state.ts";
@@ -155,12 +154,12 @@ async function checkClients(world: World): Promise<void> {
 async function checkScheduledBackups(world: World): Promise<void> {
   const { cluster, swarm, restorable, store } = world;
   if (swarm.backupEveryMs === 0) return;
-  const { applied, state: { level } } = anyNode(world);
+  const { applied } = anyNode(world);
   const isFrequent = swarm.backupEveryMs < BACKUP_MS;
   const limitMs = BACKUP_MS + (isFrequent ? 0 : swarm.safetyMs);
   const disks = () => swarm.sharesStore ? [store] : cluster.ids.map((id) => cluster.disk(id));
   await world.until("a new backup", () => haveBackup(cluster, isFrequent ? applied : 1), limitMs);
-  if (swarm.sharesStore && swarm.isContinuous && level >= CHANGES_FORMAT_LEVEL) {
+  if (swarm.sharesStore && swarm.isContinuous) {
     await world.until("the newest state is restorable", async () => {
       if ((restorable.status?.restorable?.last ?? 0) < applied) return false;
       if (!world.storeFaults.hasLostFiles || await restorable.holds()) return true;

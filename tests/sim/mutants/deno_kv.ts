@@ -24,15 +24,6 @@ export const DENO_KV_MUTANTS: readonly Mutant[] = [
     expects: /wrong versionstamp/,
   },
   {
-    name: "deno-step-at-level-1",
-    story: "A new step is written while nodes of the older version take part.",
-    ...of("api/service/service.ts"),
-    find: "const level = requiredLevel(transaction);",
-    replace: "const level = 1;",
-    suits: (swarm) => swarm.counters > 0 && swarm.level === 1,
-    expects: /was written at level 1/,
-  },
-  {
     name: "deno-stale-ranges",
     story: "Ranges are read without asking the leader.",
     ...of("api/service/service.ts"),

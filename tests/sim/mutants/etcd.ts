@@ -152,14 +152,4 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     only: "one ends soon after its time to live",
     expects: /AssertionError.*: [\d.]+ ms/,
   },
-  {
-    name: "etcd-lease-at-level-1",
-    story: "An item is put into a lease while nodes of the older version take part.",
-    file: "src/api/service/service.ts",
-    net: "sim",
-    find: "(commands.hasLevel(ETCD_API_FORMAT_LEVEL)\n",
-    replace: "(true\n",
-    suits: (swarm) => swarm.etcdClients > 0 && swarm.level < 3,
-    expects: /but the cluster has level/,
-  },
 ];

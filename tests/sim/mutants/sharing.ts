@@ -3,8 +3,8 @@
 import type { Swarm } from "../swarm.ts";
 import type { Mutant } from "./mutant.ts";
 
-function of(file: string, sharedLevel = 4): Pick<Mutant, "file" | "net" | "scenario" | "suits"> {
-  const suits = (swarm: Swarm) => swarm.level === sharedLevel && swarm.limits.proposalsMax > 4;
+function of(file: string): Pick<Mutant, "file" | "net" | "scenario" | "suits"> {
+  const suits = (swarm: Swarm) => swarm.limits.proposalsMax > 4;
   return { file: `src/${file}`, net: "sim", scenario: "sharing", suits };
 }
 
@@ -66,13 +66,5 @@ export const SHARING_MUTANTS: readonly Mutant[] = [
     find: "?? this.#measure(prefix);",
     replace: "?? 0;",
     expects: /miscounts the prefix/,
-  },
-  {
-    name: "sharing-sender-at-level-3",
-    story: "A command names its sender while nodes of the older version take part.",
-    ...of("api/service/commands.ts", 3),
-    find: "!this.hasLevel(SHARING_FORMAT_LEVEL) || account === NO_ACCOUNT",
-    replace: "account === NO_ACCOUNT",
-    expects: /is of level 4, but the cluster is not/,
   },
 ];

@@ -29,7 +29,7 @@ export const VALUE_MUTANTS: readonly Mutant[] = [
     name: "values-not-synced",
     story: "A checkpoint is finished before its value files are synced.",
     ...of("node/snapshots/snapshotter.ts", () => true),
-    find: "values.sync(isCheckpoint ? files : [])",
+    find: "values.sync(files)",
     replace: "values.sync([])",
     expects: /the checkpoint \d+ of \w+ lacks the value/,
   },

@@ -11,8 +11,8 @@ export const WORST_DAY_MUTANTS: readonly Mutant[] = [
     name: "worst-day-backups-known-by-name",
     story: "A cluster takes all backups with its name for its own.",
     ...of("storage/backup/keep/keeper.ts"),
-    find: " && id.startsWith(name.id);",
-    replace: " && id !== this.#options.sharedId;",
+    find: " && backupId().startsWith(name.id);",
+    replace: " && backupId() !== name.id + name.id;",
     expects: /the newest valid backup of a cluster is gone/,
   },
   {

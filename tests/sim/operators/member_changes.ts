@@ -11,7 +11,6 @@
 
 import assert from "node:assert/strict";
 import { hex, locationText, type Result, sleep } from "../../../src/base/mod.ts";
-import { MULTI_INVITE_FORMAT_LEVEL } from "../../../src/model/mod.ts";
 import {
   entryOf,
   matchesRegistry,
@@ -65,7 +64,6 @@ export class MemberChanges {
   /** The newest registry that any node has applied. */
   #newest: StoredRegistry | null = null;
   #recordsVersion = 0;
-  #level = 0;
   /** The data directories of members that were leaving or gone. */
   readonly #leaving = new Set<string>();
   readonly #usedInvitations = new Map<string, string>();
@@ -119,7 +117,6 @@ export class MemberChanges {
 
   #checkRegistry({ state }: Node): void {
     this.#recordsVersion = state.recordsVersion;
-    this.#level = state.level;
     this.#newest = storedRegistry(state, CLUSTER);
     if (this.#newest === null) return;
     const { entries, removed } = this.#newest;
@@ -175,9 +172,7 @@ export class MemberChanges {
       return void await Promise.all(names.map((name) => this.#remove(name)));
     }
     const free = NAMES.filter((name) => !members.includes(name));
-    if (this.#level < MULTI_INVITE_FORMAT_LEVEL || dice % 2 === 0) {
-      return await this.#add(free[0] as string);
-    }
+    if (dice % 2 === 0) return await this.#add(free[0] as string);
     await this.#addSeveral(free, Math.min(2, MEMBERS_MAX - members.length));
   }
 

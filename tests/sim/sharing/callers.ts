@@ -6,7 +6,6 @@
 
 import assert from "node:assert/strict";
 import { type Result, sleep, utf8 } from "../../../src/base/mod.ts";
-import { SHARING_FORMAT_LEVEL } from "../../../src/model/mod.ts";
 import type { Service, ServiceError } from "../../../src/api/service/mod.ts";
 import { ADMIN, APP_1, APP_2, GREEDY, SOLO, type Tenant } from "../../api/service/kv/tenants.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
@@ -92,8 +91,8 @@ export class Callers {
       ]);
       return;
     }
-    const answer = await this.#ask(caller, this.#useOfLease(caller, id), id);
-    if (answer?.ok !== false || !referee.owned.has(id) || referee.namedAtLevel3.has(id)) return;
+    const answer = await this.#ask(caller, this.#useOfLease(caller, id));
+    if (answer?.ok !== false || !referee.owned.has(id)) return;
     const { code, detail } = answer.error;
     assert.notEqual(
       code,
@@ -114,7 +113,7 @@ export class Callers {
   }
 
   #guess(id: bigint): Promise<unknown> {
-    return this.#ask(GREEDY, this.#useOfLease(GREEDY, id > 0n ? id : 1n), id > 0n ? id : 1n);
+    return this.#ask(GREEDY, this.#useOfLease(GREEDY, id > 0n ? id : 1n));
   }
 
   #useOfLease(caller: Tenant, lease: bigint): Request {
@@ -173,15 +172,11 @@ export class Callers {
     return { key, value: new Uint8Array(random.below(60)), contentType: "t" };
   }
 
-  async #ask({ name }: Tenant, { what, send }: Request, lease = 0n): Promise<Answer | null> {
-    const { cluster, random, swarm, asking, referee, trace } = this.#options;
+  async #ask({ name }: Tenant, { what, send }: Request): Promise<Answer | null> {
+    const { cluster, random, asking, trace } = this.#options;
     const id = cluster.ids[random.below(cluster.ids.length)] as string;
     if (!cluster.isRunning(id)) return null;
-    const answer = await asking.ask(id, (service) => {
-      const isOld = Math.max(service.level, swarm.level) < SHARING_FORMAT_LEVEL;
-      if (isOld) referee.namedAtLevel3.add(lease);
-      return send(service);
-    });
+    const answer = await asking.ask(id, send);
     trace.add(name, `${id}: ${what}: ${answer?.ok ? "done" : answer?.error.code ?? "no answer"}`);
     return answer;
   }

@@ -6,12 +6,10 @@
  * - A modest caller gets a lease even if the greedy one has filled the pool.
  * - A repetition of one of a modest caller's latest requests is not executed again.
  * - No write grows a prefix beyond its quota, and the usage of a prefix equals a recount.
- * - Below level 4 there is no command, record or snapshot block of that level.
  */
 
 import assert from "node:assert/strict";
 import { latin1Text, limits, prefixEnd, withReserve } from "../../../src/base/mod.ts";
-import { SHARING_FORMAT_LEVEL } from "../../../src/model/mod.ts";
 import {
   decodeCommand,
   type KvState,
@@ -19,11 +17,6 @@ import {
   type Outcome,
   type TimestampedCommand,
 } from "../../../src/state/kv/mod.ts";
-import {
-  CALLER_EVICTIONS_BLOCK_TAG,
-  OWNED_LEASES_BLOCK_TAG,
-} from "../../../src/state/kv/snapshot_data.ts";
-import { blocksOf } from "../../state/kv/twins.ts";
 import { APP_1, APP_2, GREEDY, SOLO } from "../../api/service/kv/tenants.ts";
 import { valueOf } from "../../support/value_of.ts";
 import { itemsIn } from "../../support/state.ts";
@@ -31,7 +24,6 @@ import { LockReferee } from "./locks.ts";
 
 /** How often each situation that the checks are about has occurred. */
 export const NO_CHECKS = {
-  "entries below level 4": 0,
   "unchecked leases": 0,
   "renewals by another replica": 0,
   "grants in a full pool": 0,
@@ -48,7 +40,6 @@ type Remembered = { readonly name: string; readonly timeMs: number; readonly flo
 const PREFIXES = new Map([APP_1, APP_2, SOLO, GREEDY].map(({ name, prefix }) => [name, prefix]));
 const ITEM_BYTES = 64;
 /** Encoding a snapshot is slow, so that is done only at every so many entries. */
-const SNAPSHOT_EVERY = 16;
 
 export class Referee {
   readonly tally = { ...NO_CHECKS };
@@ -57,7 +48,6 @@ export class Referee {
    * Leases that were named at a node that had not yet seen the level raised. Its commands have no
    * sender, so they are treated as at level 3 whenever they are applied.
    */
-  readonly namedAtLevel3 = new Set<bigint>();
   /** The leases that have ever had an owner. */
   readonly owned = new Set<bigint>();
   /** How many of its latest requests each caller is sure to keep. */
@@ -97,20 +87,16 @@ export class Referee {
     const apply = state.apply.bind(state);
     state.apply = (index, payload, values) => {
       if (index <= this.#applied) return apply(index, payload, values);
-      const { level } = state;
       const [leases, quotas] = [[...state.leases.frozen()], state.prefixQuotas.all()];
       const outcome = apply(index, payload, values);
       if (outcome === null) return null;
       this.#applied = index;
       try {
         const entry = { command: valueOf(decodeCommand(payload)), outcome };
-        if (level < SHARING_FORMAT_LEVEL) this.#checkOldLevel(state, entry);
-        else {
-          this.#checkOwners(state, entry, leases);
-          this.#checkGrant(state, entry, leases);
-          this.#checkRequest(state, entry);
-          this.#checkQuotas(state, quotas);
-        }
+        this.#checkOwners(state, entry, leases);
+        this.#checkGrant(state, entry, leases);
+        this.#checkRequest(state, entry);
+        this.#checkQuotas(state, quotas);
         if (this.locks.applied(state, entry.command)) this.tally["waiters that gave up"]++;
         if (reasonOf(entry) === "leaseUnchecked") this.tally["unchecked leases"]++;
         if (reasonOf(entry) === "prefixQuotaExceeded") this.tally["full prefixes"]++;
@@ -121,24 +107,11 @@ export class Referee {
     };
   }
 
-  #checkOldLevel(state: KvState, entry: Entry): void {
-    this.tally["entries below level 4"]++;
-    const isNew = entry.command.sender !== undefined || kindOf(entry) === "revokeLeases" ||
-      state.records("setting").some(({ name }) => name.startsWith("prefix-quota/"));
-    assert.ok(!isNew, `entry ${state.applied} is of level 4, but the cluster is not`);
-    if (state.applied % SNAPSHOT_EVERY !== 0 || state.level >= SHARING_FORMAT_LEVEL) return;
-    for (const [kind] of blocksOf(state)) {
-      const isNew = kind === OWNED_LEASES_BLOCK_TAG || kind === CALLER_EVICTIONS_BLOCK_TAG;
-      assert.ok(!isNew, `a snapshot of level ${state.level} has a block of level 4`);
-    }
-  }
-
   #checkOwners(state: KvState, entry: Entry, before: readonly Lease[]): void {
     const [kind, by] = [kindOf(entry), entry.command.sender?.account];
     for (const { id, owner, expiresMs } of before) {
       if (owner === undefined) continue;
       this.owned.add(id);
-      if (this.namedAtLevel3.has(id)) continue;
       const [after, prefix] = [state.leases.get(id), PREFIXES.get(owner.account) as string];
       const what = `entry ${state.applied} by ${by} changes the lease ${id} of ${owner.account}`;
       assert.deepEqual((after ?? { owner }).owner, owner, `${what}: it has another owner`);

@@ -44,7 +44,6 @@ export async function runSharing(swarm: Swarm, trace: Trace): Promise<Referee["t
 function shortened(swarm: Swarm): Swarm {
   return {
     ...swarm,
-    level: Math.max(swarm.level, LEVELS.max - 1),
     nodes: Math.min(swarm.nodes, 3),
     electionTimeoutMs: ELECTION_TIMEOUT_MS,
     faultEveryMs: 4 * ELECTION_TIMEOUT_MS,

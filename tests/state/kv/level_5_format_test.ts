@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/mod.ts";
-import { KEPT_TYPES_FORMAT_LEVEL } from "../../../src/model/mod.ts";
 import {
   type Command,
   decodeCommand,
@@ -28,7 +27,7 @@ function withFlag(level: number) {
 }
 
 Deno.test("puts that keep a type, and their outcomes, have the bytes of level 5", () => {
-  const { apply } = withFlag(KEPT_TYPES_FORMAT_LEVEL);
+  const { apply } = withFlag(5);
   const commands: Command[] = [
     { checks: [], mutations: [{ ...put("5"), keepsType: "always" }] },
     {

@@ -110,10 +110,6 @@ Deno.test("the quota can be reached exactly, and then leases and records still p
   assert.equal(apply(state, { checks: [], mutations: [token] }).kind, "writeApplied");
 });
 
-Deno.test("below level 3 there is no quota", () => {
-  assert.equal(apply(stateOf(2, 100), FORMS.write([put("a", 500)])).kind, "writeApplied");
-});
-
 for (const level of [3, 4]) {
   Deno.test(`at level ${level}, the largest cluster settles on its smallest quota`, () => {
     const state = new KvState(nativeHash());

@@ -1,7 +1,6 @@
 /** Operations on a node and its cluster: status, metrics, backup, upgrade, drain and keys. */
 
 import { err, ok, type Result } from "../../../base/mod.ts";
-import { ERASURE_FORMAT_LEVEL, TIME_CORRECTION_FORMAT_LEVEL } from "../../../model/mod.ts";
 import { ERASURE, type Revision } from "../../../state/kv/mod.ts";
 import type { Backup, ClusterStatus, NodeMetrics, Replica } from "../../../node/mod.ts";
 import type {
@@ -107,10 +106,10 @@ export class Administration {
 
   /** Sets cluster time (used for expiry) to the voters' clocks, and returns how far it moved. */
   syncClock(caller: Caller): Answer<{ readonly byMs: number }> {
-    const { replica, gate, access, commands, deadline } = this.#options;
+    const { replica, gate, access, deadline } = this.#options;
     return gate.run(caller, { action: "clock sync" }, async () => {
       const deadlineAt = deadline();
-      const refused = await commands.checkLevel(TIME_CORRECTION_FORMAT_LEVEL, deadlineAt) ??
+      const refused = await linearizeInService(replica, deadlineAt) ??
         access.check(caller, "admin");
       if (refused !== null) return err(refused);
       const corrected = await replica.correctTime(deadlineAt);
@@ -128,11 +127,9 @@ export class Administration {
     caller: Caller,
     options: AdminOptions = {},
   ): Answer<{ readonly revision: Revision }> {
-    const { replica, gate, commands } = this.#options;
+    const { replica, gate } = this.#options;
     const request = { action: "erase-history", ...options };
     return gate.change(caller, request, async ({ asOf, deadlineAt }) => {
-      const tooOld = await commands.checkLevel(ERASURE_FORMAT_LEVEL, deadlineAt);
-      if (tooOld !== null) return err(tooOld);
       // A delayed request that was repeated meanwhile must not erase the history since then.
       if (ERASURE.revision(replica.state) > asOf) return err(OUTDATED_REQUEST_ERROR);
       const erased = await updateRecords(replica, ERASURE.update(replica.state, null), deadlineAt);

@@ -1,7 +1,6 @@
 /** The quotas of key prefixes, with which applications cannot use up each other's space. */
 
 import { err, limits, ok, printedKey } from "../../../base/mod.ts";
-import { SHARING_FORMAT_LEVEL } from "../../../model/mod.ts";
 import {
   PREFIX_QUOTAS,
   prefixQuotaName,
@@ -39,12 +38,10 @@ export class QuotaService {
     { prefix, quotaBytes }: { readonly prefix: Uint8Array; readonly quotaBytes: number | null },
     options: AdminOptions = {},
   ): Answer<{ readonly revision: Revision }> {
-    const { gate, replica, commands } = this.#options;
+    const { gate, replica } = this.#options;
     const action = quotaBytes === null ? "quota remove" : "quota set";
     const subject = printedKey(prefix.subarray(0, limits.quotaPrefixBytesMax));
     return gate.change(caller, { action, subject, ...options }, async ({ asOf, deadlineAt }) => {
-      const tooOld = await commands.checkLevel(SHARING_FORMAT_LEVEL, deadlineAt);
-      if (tooOld !== null) return err(tooOld);
       const { state } = replica;
       const name = prefixQuotaName(prefix);
       const found = PREFIX_QUOTAS.revision(state, name);

@@ -16,7 +16,6 @@ import {
   parsePem,
   type Result,
 } from "../../../base/mod.ts";
-import { ETCD_API_FORMAT_LEVEL } from "../../../model/mod.ts";
 import type { Revision, WithRevision, Write } from "../../../state/kv/mod.ts";
 import type { Replica } from "../../../node/mod.ts";
 import type {
@@ -97,6 +96,7 @@ const NAME_LENGTH_MAX = 64;
 const NAMES_SHOWN_MAX = 20;
 const SPARE_OPERATIONS = 4;
 
+const PENDING = refusal("authorityPending", "This node waits for the cluster's authority.");
 const MISSING = refusal("authorityMissing", "This cluster has no CA.");
 
 /** Creates the cluster's certificate authority unless it exists. Several nodes may try at once. */
@@ -108,9 +108,6 @@ export async function createAuthority(
   const failed = await linearize(replica, deadlineAt);
   if (failed !== null) return err(failed);
   if (storedAuthority(replica) !== undefined) return ok();
-  if (replica.state.level < ETCD_API_FORMAT_LEVEL) {
-    return err(refusal("upgradeIncomplete", "Older versions cannot store a CA."));
-  }
   const authority = await newAuthority(parts);
   const command = { checks: [AUTHORITY.isAt(0)], mutations: [AUTHORITY.set(authority)] };
   const created = await updateRecords(replica, command, deadlineAt);
@@ -128,7 +125,7 @@ export class AuthorityService {
 
   /** Why this node is not ready for clients although it has all data, or null. */
   get notReady(): ServiceError | null {
-    return this.#options.authority?.inUse?.isReady === false ? this.#pending() : null;
+    return this.#options.authority?.inUse?.isReady === false ? PENDING : null;
   }
 
   /** Returns the authority's certificates from local state, as anybody may call this. */
@@ -137,7 +134,7 @@ export class AuthorityService {
     const origin = replica.origin === null ? {} : { origin: replica.origin };
     if (inUse !== undefined) {
       const { certificates } = inUse;
-      return certificates === null ? err(this.#pending()) : ok({ certificates, ...origin });
+      return certificates === null ? err(PENDING) : ok({ certificates, ...origin });
     }
     const stored = storedAuthority(replica);
     return stored === undefined
@@ -332,14 +329,7 @@ export class AuthorityService {
     const { replica, authority } = this.#options;
     const stored = storedAuthority(replica);
     if (stored !== undefined) return ok(stored);
-    return err(authority?.inUse === undefined ? MISSING : this.#pending());
-  }
-
-  #pending(): ServiceError {
-    const need = this.#options.replica.state.level < ETCD_API_FORMAT_LEVEL
-      ? `, which needs format version ${ETCD_API_FORMAT_LEVEL}: after an upgrade, run "keva upgrade finish"`
-      : "";
-    return refusal("authorityPending", `This node waits for the cluster's authority${need}.`);
+    return err(authority?.inUse === undefined ? MISSING : PENDING);
   }
 
   #hasExpired({ expiresMs }: CertificateView): boolean {

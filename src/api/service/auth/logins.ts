@@ -9,7 +9,6 @@
  */
 
 import { err, limits, ok, pollUntil, type Secret } from "../../../base/mod.ts";
-import { LOGIN_FORMAT_LEVEL } from "../../../model/mod.ts";
 import type { KvState, WithRevision } from "../../../state/kv/mod.ts";
 import { authorNotRevokedCheck } from "../../../consensus/members/mod.ts";
 import type { OpenInvitation, UserInvitation } from "../../../model/wire/mod.ts";
@@ -100,7 +99,7 @@ export class Logins {
     { name, roles, ttlMs = limits.loginMs, lifetimeMs }: InviteRequest,
     options: AdminOptions = {},
   ): Answer<NewInvitation> {
-    const { gate, commands, replica, clock, random } = this.#options;
+    const { gate, replica, clock, random } = this.#options;
     const action = { action: "token invite", ...options };
     return gate.change(caller, action, async ({ asOf, deadlineAt }) => {
       const invalid = checkNameAndRoles(name, roles) ?? whatIsWrongWithTtl(ttlMs);
@@ -108,9 +107,8 @@ export class Logins {
       // The inviter's credential is looked up first, because it could be revoked during a wait.
       const author = findInviterCredential(replica, caller);
       if (!author.ok) return author;
-      const tooOld = await commands.checkLevel(LOGIN_FORMAT_LEVEL, deadlineAt) ??
-        (roles.length > 0 ? await checkPolicyEnforced(this.#options, deadlineAt) : null);
-      if (tooOld !== null) return err(tooOld);
+      const open = roles.length > 0 ? await checkPolicyEnforced(this.#options, deadlineAt) : null;
+      if (open !== null) return err(open);
       const origin = await this.#origin(deadlineAt);
       if (origin === null) return err(NOT_READY);
       const { state } = replica;

@@ -12,7 +12,7 @@
 
 import { callerNameFromCommonName } from "../../../model/access/mod.ts";
 import { limits, utf8 } from "../../../base/mod.ts";
-import { IDENTITY_FORMAT_LEVEL } from "../../../model/mod.ts";
+import { hasFeature } from "../../../model/mod.ts";
 import {
   type Mutation,
   RecordTable,
@@ -81,5 +81,5 @@ export function keepNames(replica: Replica, names: readonly string[]): Mutation[
 /** Nothing is stored at a lower format level, or for a common name that no record can have. */
 export function storeName({ state }: Replica, name: string, since: Revision): Mutation[] {
   const fits = utf8(PREFIX + name).length <= limits.recordNameBytesMax;
-  return fits && state.level >= IDENTITY_FORMAT_LEVEL ? [NAMES.set({ name, since })] : [];
+  return fits && hasFeature(state, "identities") ? [NAMES.set({ name, since })] : [];
 }

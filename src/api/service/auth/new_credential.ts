@@ -2,7 +2,7 @@
 
 import { isRuleAbout, ruleText } from "../../../model/access/mod.ts";
 import { type Clock, err, ok, type Result, shellWord } from "../../../base/mod.ts";
-import { IDENTITY_FORMAT_LEVEL } from "../../../model/mod.ts";
+import { hasFeature } from "../../../model/mod.ts";
 import { formatLevelRevision, type Mutation } from "../../../state/kv/mod.ts";
 import type { Replica } from "../../../node/mod.ts";
 import { hasTokenExpired } from "./login_records.ts";
@@ -50,7 +50,7 @@ function formerRule(
   name: string,
 ): { readonly text: string; readonly source?: string } | undefined {
   const endedAt = NAMES.revision(state, name);
-  const upgradedAt = state.level < IDENTITY_FORMAT_LEVEL ? Infinity : formatLevelRevision(state);
+  const upgradedAt = hasFeature(state, "identities") ? formatLevelRevision(state) : Infinity;
   // No holder can have been revoked after the last deletion of a record.
   const until = endedAt || Math.min(upgradedAt, state.recordDeletedAt);
   const stored = RULES.all(state).filter(({ revision }) => revision < until);

@@ -8,7 +8,6 @@ import {
   type Action,
   type CallerNameAndRoles,
   casbinRowsOf,
-  hasOnlyTokenOrRoleNames,
   parseCallerName,
   parseRule,
   type Permissions,
@@ -18,7 +17,6 @@ import {
   UPGRADE_RULE,
 } from "../../../model/access/mod.ts";
 import { err, type Hash, hex, limits, type Log, ok, type Result, utf8 } from "../../../base/mod.ts";
-import { ANY_NAMES_FORMAT_LEVEL, SHARING_FORMAT_LEVEL } from "../../../model/mod.ts";
 import type { Revision } from "../../../state/kv/mod.ts";
 import type {
   CredentialVerdict,
@@ -33,7 +31,7 @@ import {
   type AdminOptions,
   OUTDATED_REQUEST_ERROR,
 } from "../admin_gate.ts";
-import { type Answer, refusal, type ServiceError, UPGRADE_INCOMPLETE } from "../errors.ts";
+import { type Answer, refusal, type ServiceError } from "../errors.ts";
 import {
   ENFORCEMENT,
   POLICY_NEEDS_AUTHENTICATION,
@@ -111,7 +109,7 @@ export class Policies {
     text: string,
     { keepAdmin = false, ...options }: ChangeOptions = {},
   ): Answer<PolicyChange> {
-    const { gate, commands, replica, required } = this.#options;
+    const { gate, replica, required } = this.#options;
     const action = { action: "policy add", ...options };
     return gate.change(caller, action, async ({ asOf, deadlineAt }) => {
       const rule = ruleOf(text);
@@ -125,12 +123,6 @@ export class Policies {
       const open = await checkPolicyEnforced(this.#options, deadlineAt);
       if (open !== null) return err(open);
       if (utf8(ruleText(rule.value)).length > limits.policyRuleBytesMax) return err(TOO_LONG);
-      if (!hasOnlyTokenOrRoleNames(rule.value)) {
-        const refused = await commands.checkLevel(ANY_NAMES_FORMAT_LEVEL, deadlineAt);
-        if (refused !== null) return err(refused);
-      }
-      const isExact = rule.value.kind === "permission" && rule.value.isExact;
-      if (isExact && replica.state.level < SHARING_FORMAT_LEVEL) return err(UPGRADE_INCOMPLETE);
       // A delayed request must not bring back a rule that was removed after it was sent.
       if (replica.state.recordDeletedAt > asOf) return err(OUTDATED_REQUEST_ERROR);
       if (RULES.names(replica.state).length >= limits.policyRulesMax) {

@@ -31,7 +31,7 @@ import {
   type Result,
   utf8,
 } from "../../../base/mod.ts";
-import { IDENTITY_FORMAT_LEVEL } from "../../../model/mod.ts";
+import { hasFeature } from "../../../model/mod.ts";
 import {
   type Check,
   RecordTable,
@@ -261,7 +261,7 @@ export class PolicyInForce {
     // The upgrade's rule stands for an empty policy, which other nodes never had or enforced.
     const wasOpen = required && files === undefined;
     const stored = RULES.all(replica.state).filter(({ rule }) => wasOpen || rule !== UPGRADE_RULE);
-    const isUpgraded = replica.state.level >= IDENTITY_FORMAT_LEVEL;
+    const isUpgraded = hasFeature(replica.state, "identities");
     const before = new Set(this.#storedRules);
     const isEnforced = ENFORCEMENT.get(replica.state);
     const isSame = stored.length === before.size && stored.every((rule) => before.has(rule)) &&

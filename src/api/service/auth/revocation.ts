@@ -5,7 +5,6 @@
 
 import { isRuleAbout, roleSubject, type Rule, ruleText } from "../../../model/access/mod.ts";
 import { type Clock, err, limits, type Log, ok, type Result } from "../../../base/mod.ts";
-import { LARGER_COMMANDS_FORMAT_LEVEL } from "../../../model/mod.ts";
 import type { Check, Mutation, Revision, Write } from "../../../state/kv/mod.ts";
 import type { Replica } from "../../../node/mod.ts";
 import type { TokenChange } from "../../../model/wire/mod.ts";
@@ -84,10 +83,10 @@ export async function revoke(options: Options, request: Request): Answer<TokenCh
   const chosen = chooseEnding(options, request);
   if (!chosen.ok) return chosen;
   const { credentials, endsName, rules, inFiles } = chosen.value;
-  const operationsMax = replica.state.level < LARGER_COMMANDS_FORMAT_LEVEL
-    ? limits.operationsPerCommandMax
-    : limits.operationsPerLargeCommandMax;
-  const room = Math.max(0, operationsMax - countOf(credentials) - SPARE_OPERATIONS);
+  const room = Math.max(
+    0,
+    limits.operationsPerLargeCommandMax - countOf(credentials) - SPARE_OPERATIONS,
+  );
   const fitting = rules.slice(0, room);
   const guard = policy ? policy.guardRemoval(fitting.map(({ name }) => name)) : [];
   if (guard === null && countOf(credentials) === 0) return err(LAST_RULES);

@@ -14,7 +14,6 @@ import {
   ruleText,
 } from "../../../model/access/mod.ts";
 import { err, type Hash, latin1Text, limits, ok, type Result, utf8 } from "../../../base/mod.ts";
-import { LARGER_COMMANDS_FORMAT_LEVEL } from "../../../model/mod.ts";
 import type { Mutation, Write } from "../../../state/kv/mod.ts";
 import type { Replica } from "../../../node/mod.ts";
 import type { TokenChange } from "../../../model/wire/mod.ts";
@@ -73,7 +72,7 @@ export function planAddTokenRules(
   }
   const invalid = whatIsWrong(prefixes);
   if (invalid !== null) return err(refusal("tokenInvalid", invalid));
-  const words = [...readingWords(replica), ...isReadOnly ? [] : ["write"]];
+  const words = ["read", "watch", ...isReadOnly ? [] : ["write"]];
   const lines = [...new Set(prefixes)].flatMap((text) => {
     const prefix = text === "*" ? "" : latin1Text(utf8(text));
     return words.map((word) => permissionText(role, prefix, word));
@@ -121,11 +120,6 @@ export function rulesOfName(
     isRuleAbout(rule, name)
   );
   return found.length === 0 ? {} : { rulesOfName: found.map(ruleText) };
-}
-
-/** At format level 1, commands are too small for two rules instead of the one with `consume`. */
-function readingWords({ state }: Replica): string[] {
-  return state.level >= LARGER_COMMANDS_FORMAT_LEVEL ? ["read", "watch"] : ["consume"];
 }
 
 function permissionText(role: string, prefix: string, word: string): string {

@@ -16,7 +16,6 @@ import {
   type Secret,
   utf8,
 } from "../../../base/mod.ts";
-import { LOGIN_FORMAT_LEVEL, SHARING_FORMAT_LEVEL } from "../../../model/mod.ts";
 import { isTokenOrRoleName, parseCallerName } from "../../../model/access/mod.ts";
 import {
   type Check,
@@ -34,7 +33,7 @@ import {
   type AdminOptions,
   OUTDATED_REQUEST_ERROR,
 } from "../admin_gate.ts";
-import { type Answer, refusal, type ServiceError, UPGRADE_INCOMPLETE } from "../errors.ts";
+import { type Answer, refusal, type ServiceError } from "../errors.ts";
 import {
   checkInvitationUsable,
   hasTokenExpired,
@@ -161,7 +160,7 @@ export class Tokens {
       const check = { id, createdAtMs, roles, ...end.value, ...saltedHash(token, this.#options) };
       const checks = [
         TOKENS.isAt(name, 0),
-        ...state.level >= LOGIN_FORMAT_LEVEL ? [LOGINS.unchanged(state, name)] : [],
+        LOGINS.unchanged(state, name),
         ...added.value.checks,
         ...quotas.value.checks,
       ];
@@ -267,7 +266,6 @@ export function tokenEnd(
       refusal("tokenInvalid", "The lifetime of a token is above 0, and at most ten years."),
     );
   }
-  if (replica.state.level < SHARING_FORMAT_LEVEL) return err(UPGRADE_INCOMPLETE);
   return ok({ endsAtMs: Math.floor(uncorrectedClusterTimeMs(replica)) + lifetimeMs });
 }
 

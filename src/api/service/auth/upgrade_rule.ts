@@ -6,7 +6,7 @@
 
 import { UPGRADE_RULE } from "../../../model/access/mod.ts";
 import type { Hash } from "../../../base/mod.ts";
-import { IDENTITY_FORMAT_LEVEL } from "../../../model/mod.ts";
+import { hasFeature } from "../../../model/mod.ts";
 import type { KvState, Write } from "../../../state/kv/mod.ts";
 import type { Commands } from "../commands.ts";
 import { refusal, type ServiceError, UPGRADE_INCOMPLETE } from "../errors.ts";
@@ -24,7 +24,7 @@ type Settings = {
 
 /** What to write together with the raise of `state` to `level`. */
 export function planUpgradeRule(state: KvState, level: number, settings: Settings): Write {
-  const isRaised = state.level < IDENTITY_FORMAT_LEVEL && level >= IDENTITY_FORMAT_LEVEL;
+  const isRaised = !hasFeature(state, "identities") && hasFeature({ level }, "identities");
   const hasPolicy = settings.hasOtherPolicy || RULES.names(state).length > 0 ||
     ENFORCEMENT.get(state) !== undefined;
   const hasClients = settings.acceptsCertificates ||
@@ -48,7 +48,7 @@ export async function checkPolicyEnforced(
   deadlineAt: number,
 ): Promise<ServiceError | null> {
   if (!policy?.isOpenUntilUpgrade) return null;
-  const refused = await commands.checkLevel(IDENTITY_FORMAT_LEVEL, deadlineAt);
+  const refused = await commands.checkFeature("identities", deadlineAt);
   return refused === UPGRADE_INCOMPLETE ? STILL_OPEN : refused;
 }
 

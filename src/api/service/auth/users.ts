@@ -14,11 +14,10 @@ import {
   type Rule,
 } from "../../../model/access/mod.ts";
 import { err, limits, ok, type Result, utf8 } from "../../../base/mod.ts";
-import { SHARING_FORMAT_LEVEL } from "../../../model/mod.ts";
 import type { Check, KeyOrRange, Mutation, Revision } from "../../../state/kv/mod.ts";
 import { type Caller, checkIdentity } from "../access.ts";
 import { type AdminAction, OUTDATED_REQUEST_ERROR } from "../admin_gate.ts";
-import { type Answer, refusal, type ServiceError, UPGRADE_INCOMPLETE } from "../errors.ts";
+import { type Answer, refusal, type ServiceError } from "../errors.ts";
 import { linearize } from "../linearize.ts";
 import { waitUntilApplied } from "../record_change.ts";
 import { updateAccess } from "./audit.ts";
@@ -395,7 +394,6 @@ export class Users {
       const open = await checkPolicyEnforced(this.#options, deadlineAt);
       if (open !== null) return err(open);
       const { state } = replica;
-      if (state.level < SHARING_FORMAT_LEVEL) return err(UPGRADE_INCOMPLETE);
       if (Math.max(ENFORCEMENT.revision(state), state.recordDeletedAt) > asOf) {
         return err(OUTDATED_REQUEST_ERROR);
       }

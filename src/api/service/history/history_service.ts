@@ -1,7 +1,7 @@
 /** The changes of keys with their times and authors, differences between revisions, and reverts. */
 
-import { err, limits, ok, successor } from "../../../base/mod.ts";
-import { AUTHOR_FORMAT_LEVEL, type ConflictRule, type Moment } from "../../../model/mod.ts";
+import { err, limits, ok, type Result, successor } from "../../../base/mod.ts";
+import type { ConflictRule, Moment } from "../../../model/mod.ts";
 import {
   type Attribution,
   type Cursor,
@@ -255,13 +255,10 @@ export class HistoryService {
   }
 
   /** What a client needs to know before a write that it may want to undo. */
-  async room(caller: Caller, prefix?: Uint8Array): Answer<HistoryRoom> {
-    const { access, commands, clusterView, replica } = this.#options;
+  room(caller: Caller, prefix?: Uint8Array): Result<HistoryRoom, ServiceError> {
+    const { access, replica } = this.#options;
     const readable = access.readable(caller, "read");
     if (!readable.ok) return readable;
-    // Nodes before 0.4.0 ignore a job, and report no period.
-    const hasJobs = commands.hasLevel(AUTHOR_FORMAT_LEVEL) && (await clusterView()).members
-      .every(({ status }) => status === undefined || status.history?.periodMs !== undefined);
     const { allowance, bytesMax, sizeBytes, floor: oldestRevision } = replica.state.history;
     const isDiskShort = allowance.spareDiskBytes < 0;
     const diskBytes = Math.floor(
@@ -271,7 +268,7 @@ export class HistoryService {
       diskBytes,
       oldestRevision,
       revision: replica.state.applied,
-      hasJobs,
+      hasJobs: true,
       valueBytesMax: this.#options.valueBytesMax,
       ...prefix && { quotas: quotaRooms(this.#options, caller, prefix) },
     };

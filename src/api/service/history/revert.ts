@@ -3,9 +3,8 @@
 import { assert, err, limits, ok, printedKey, type Result } from "../../../base/mod.ts";
 import {
   type ConflictRule,
-  ETCD_API_FORMAT_LEVEL,
+  hasFeature,
   historyBytesOf,
-  LARGEST_COMMANDS_FORMAT_LEVEL,
   revertActionOf,
 } from "../../../model/mod.ts";
 import {
@@ -87,7 +86,7 @@ export async function planRevert(
 ): Promise<Result<Plan, ServiceError> | null> {
   const { earlier, later, present, inParts } = planning;
   const wanted: Difference<StoredItem>[] = [];
-  const isUpgraded = planning.state.level >= LARGEST_COMMANDS_FORMAT_LEVEL;
+  const isUpgraded = hasFeature(planning.state, "largeTransactions");
   const keysMax = Math.min(limits.revertKeysMax, isUpgraded ? Infinity : FORMER_KEYS_MAX);
   let [bytes, kept, skipped, examined] = [0, 0, 0, 0];
   let [last, next]: (Uint8Array | null)[] = [null, null];
@@ -157,9 +156,7 @@ export async function executeRevert(
       return checkRevertAllowed(access, caller, mutation.key) ??
         (lease === undefined ? null : leases.checkItems(caller, lease));
     });
-  const isOld = !commands.hasLevel(ETCD_API_FORMAT_LEVEL);
-  const refused = check() ??
-    (isOld ? await commands.checkLevel(ETCD_API_FORMAT_LEVEL, deadlineAt) : null);
+  const refused = check();
   if (refused !== null) return err(refused);
   const permission = new PermissionCheck(access, caller, check);
   // Each failed attempt removes at least one check, so other writers cannot keep this loop running.

@@ -8,7 +8,6 @@
  */
 
 import { err, limits, ok, type Result, utf8 } from "../../../base/mod.ts";
-import { ETCD_API_FORMAT_LEVEL, SHARING_FORMAT_LEVEL } from "../../../model/mod.ts";
 import {
   actionBytes,
   type ActionCheck,
@@ -127,7 +126,7 @@ export class ActionService {
     const { access, commands, replica } = this.#options;
     const permission = new PermissionCheck(access, caller, () => access.check(caller, "admin"));
     const refused = permission.check() ??
-      await commands.checkLevel(ETCD_API_FORMAT_LEVEL, commands.deadline(options)) ??
+      await linearize(replica, commands.deadline(options)) ??
       permission.recheck();
     if (refused !== null) return err(refused);
     const { state } = replica;
@@ -148,12 +147,9 @@ export class ActionService {
   // --- Checks ------------------------------------------------------------------------------------
 
   #checkInput(all: readonly ActionStepRequest[], writes: boolean): ServiceError | null {
-    const { valueBytesMax, commands } = this.#options;
-    const countMax = commands.hasLevel(SHARING_FORMAT_LEVEL)
-      ? actionStepsMax(Infinity)
-      : limits.operationsPerLargeCommandMax;
+    const { valueBytesMax } = this.#options;
     const count = all.reduce((sum, one) => sum + (one.kind === "if" ? one.checks.length : 0), 0);
-    return checkOperationCount(count + all.length, countMax) ??
+    return checkOperationCount(count + all.length, actionStepsMax(Infinity)) ??
       firstError(all, (one) => {
         if (writes && one.revision) return REVISION_IN_WRITE;
         if (one.kind === "if") return firstError(one.checks, checkCondition);
@@ -226,8 +222,8 @@ export class ActionService {
     const { replica, commands } = this.#options;
     const { caller } = permission;
     const deadlineAt = commands.deadline(options);
-    if (options.consistency === "linearizable" || !commands.hasLevel(ETCD_API_FORMAT_LEVEL)) {
-      const failed = await commands.checkLevel(ETCD_API_FORMAT_LEVEL, deadlineAt);
+    if (options.consistency === "linearizable" || replica.state.needsConversion) {
+      const failed = await linearize(replica, deadlineAt);
       if (failed !== null) return err(failed);
     } else if (replica.inability !== null) return err(readFailure(replica.inability));
     else if (commands.known > replica.state.applied) {

@@ -23,7 +23,6 @@ import {
   ok,
   type Result,
 } from "../../../base/mod.ts";
-import { ETCD_API_FORMAT_LEVEL, SHARING_FORMAT_LEVEL } from "../../../model/mod.ts";
 import type { ActionResult, Lease, LeaseId, Revision } from "../../../state/kv/mod.ts";
 import type { Replica } from "../../../node/mod.ts";
 import type { AdminGate, AdminOptions } from "../admin_gate.ts";
@@ -33,6 +32,7 @@ import type { Commands } from "../commands.ts";
 import { type Answer, refusal, REFUSALS, type ServiceError } from "../errors.ts";
 import { firstError } from "../validation.ts";
 import type { CommandOptions, RequestOptions, WriteAnswer } from "../types.ts";
+import { linearize } from "../linearize.ts";
 
 export type LeaseServiceOptions = {
   readonly replica: Replica;
@@ -128,7 +128,7 @@ export class LeaseService {
       commands.act(permission, { kind: "revoke", id, asOf }, commands.until(deadlineAt, options));
     if (this.#writesAll(caller)) return await revoke(Number.MAX_SAFE_INTEGER);
     for (let tries = 1;; tries++) {
-      const denied = await commands.checkLevel(ETCD_API_FORMAT_LEVEL, deadlineAt) ??
+      const denied = await linearize(replica, deadlineAt) ??
         this.checkItems(caller, id);
       if (denied !== null) return err(denied);
       const revoked = await revoke(replica.state.applied);
@@ -149,8 +149,6 @@ export class LeaseService {
     const { access, clock, commands, gate, replica } = this.#options;
     const action = { action: "lease revoke", subject: owner, ...options };
     return gate.change(caller, action, async ({ asOf, deadlineAt }) => {
-      const tooOld = await commands.checkLevel(SHARING_FORMAT_LEVEL, deadlineAt);
-      if (tooOld !== null) return err(tooOld);
       const isDue = (lease: Lease | undefined) =>
         lease?.owner !== undefined && ownerName(lease) === owner && lease.owner.revision <= asOf;
       const due = Iterator.from(replica.state.leases.frozen()).filter(isDue).map(({ id }) => id)
@@ -257,8 +255,8 @@ export class LeaseService {
     options: RequestOptions,
     isLong: boolean,
   ): Promise<Result<(key: Uint8Array) => boolean, ServiceError>> {
-    const { access, commands } = this.#options;
-    const failed = await commands.checkLevel(ETCD_API_FORMAT_LEVEL, commands.deadline(options));
+    const { access, commands, replica } = this.#options;
+    const failed = await linearize(replica, commands.deadline(options));
     if (isLong && failed === null) await commands.turnsOf(caller).beginLongRead();
     const readable = access.readable(caller, "read");
     if (!readable.ok) return readable;

@@ -6,11 +6,7 @@
  */
 
 import { limits } from "../../../base/mod.ts";
-import {
-  ETCD_API_FORMAT_LEVEL,
-  type StrictKind,
-  VERSIONSTAMP_KEY_BYTES,
-} from "../../../model/mod.ts";
+import { type StrictKind, VERSIONSTAMP_KEY_BYTES } from "../../../model/mod.ts";
 import {
   type Check,
   type LeaseId,
@@ -83,22 +79,15 @@ export function transactionOf(request: TransactRequest, valueBytesMax: number): 
 const FORMER_VALUE_BYTES_MAX = 1024 * 1024;
 
 /**
- * The size limits to try for appends: this version's default and an older one, if they can differ.
- * The limit is part of the command, so a retry with an idempotency key is only recognised if it has
- * the same limit as the first attempt.
+ * The limit with which an old release may have remembered these appends. It is part of the command,
+ * so a retry with an idempotency key is only recognised if it has the limit of the first attempt.
  */
-export function appendSizeLimitsToTry(
+export function formerAppendLimit(
   { steps, elseSteps }: TransactRequest,
   valueBytesMax: number,
-  level: number,
-): readonly [number, number?] {
+): number | undefined {
   const appends = steps.concat(elseSteps).some(({ kind }) => kind === "append");
-  if (!appends || valueBytesMax !== limits.valueBytesMax) return [valueBytesMax];
-  // Before format level 3, the former limit comes first: an older node may get the retry, and knows
-  // no other.
-  return level < ETCD_API_FORMAT_LEVEL
-    ? [FORMER_VALUE_BYTES_MAX, valueBytesMax]
-    : [valueBytesMax, FORMER_VALUE_BYTES_MAX];
+  return appends && valueBytesMax === limits.valueBytesMax ? FORMER_VALUE_BYTES_MAX : undefined;
 }
 
 /** The reason why `request` is not valid or not allowed, or null. */

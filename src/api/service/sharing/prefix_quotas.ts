@@ -1,7 +1,6 @@
 /** Plans the command that sets quotas of prefixes, and explains the refusal of a full quota. */
 
 import { bytesText, err, limits, ok, printedKey, type Result } from "../../../base/mod.ts";
-import { SHARING_FORMAT_LEVEL } from "../../../model/mod.ts";
 import {
   type Command,
   type KvState,
@@ -11,14 +10,13 @@ import {
   type Write,
   writingStepsOf,
 } from "../../../state/kv/mod.ts";
-import { refusal, REFUSALS, type ServiceError, UPGRADE_INCOMPLETE } from "../errors.ts";
+import { refusal, REFUSALS, type ServiceError } from "../errors.ts";
 
 export function planPrefixQuotas(
   state: KvState,
   prefixes: readonly Uint8Array[],
   quotaBytes: number,
 ): Result<Write, ServiceError> {
-  if (state.level < SHARING_FORMAT_LEVEL) return err(UPGRADE_INCOMPLETE);
   if (!Number.isSafeInteger(quotaBytes) || quotaBytes < 0) {
     return err(refusal("parameterInvalid", "A quota is a whole number of bytes."));
   }
@@ -51,7 +49,7 @@ export function prefixQuotaRefusal(command: Command, state: KvState): ServiceErr
 export function clusterQuotaRefusal(command: Command, state: KvState): ServiceError {
   const isAboutLeases = leasesNamedBy(command).length > 0 ||
     writingStepsOf(command).some(({ key }) => state.find(key)?.lease !== undefined);
-  if (!isAboutLeases || state.level < SHARING_FORMAT_LEVEL) return REFUSALS.quotaExceeded;
+  if (!isAboutLeases) return REFUSALS.quotaExceeded;
   const detail = "The cluster's quota is full. Each caller may still have " +
     `${bytesText(limits.lockBytesMax)} in its leases, and those items must keep their leases.`;
   return { ...REFUSALS.quotaExceeded, detail };

@@ -24,7 +24,6 @@ import {
   type Result,
   type Timer,
 } from "../../../base/mod.ts";
-import { ETCD_API_FORMAT_LEVEL } from "../../../model/mod.ts";
 import {
   type Change,
   endOf,
@@ -53,6 +52,7 @@ import { QuietWatches } from "./quiet_watches.ts";
 import { ChangeBatchCache, rangeIdOf } from "./shared_batches.ts";
 import type { Turns } from "../sharing/scheduler.ts";
 import { Waiter, type Waker } from "./waker.ts";
+import { linearize } from "../linearize.ts";
 
 export type RangeWatchesOptions = {
   readonly replica: Replica;
@@ -132,10 +132,8 @@ export class RangeWatches {
     { needsLeader }: { readonly needsLeader: boolean },
   ): Answer<WatchStream<W>> {
     const { commands, replica, access } = this.#options;
-    const mustAsk = !commands.hasLevel(ETCD_API_FORMAT_LEVEL) ||
-      (needsLeader && replica.leader === null);
-    const refused = mustAsk
-      ? await commands.checkLevel(ETCD_API_FORMAT_LEVEL, commands.deadline())
+    const refused = replica.state.needsConversion || (needsLeader && replica.leader === null)
+      ? await linearize(replica, commands.deadline())
       : replica.inability && readFailure(replica.inability);
     if (refused !== null) return err(refused);
     const permissions = WatchPermissions.of(access, caller);

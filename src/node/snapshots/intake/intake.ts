@@ -12,7 +12,7 @@
  */
 
 import { limits } from "../../../base/mod.ts";
-import { CHECKPOINT_FORMAT_LEVEL } from "../../../model/mod.ts";
+import { LEVELS } from "../../../model/mod.ts";
 import type { SnapshotChunk } from "../../../consensus/peers/mod.ts";
 import type { Index, NodeId } from "../../../consensus/raft/mod.ts";
 import { snapshotLevelOf } from "../../../storage/mod.ts";
@@ -120,7 +120,7 @@ export class SnapshotIntake {
     if (!isNew || (replica.needsRepair && isInLog)) return false;
     space.measure();
     return space.roomBytes < limits.storedSnapshotCopies * chunk.sizeBytes &&
-      snapshotLevelOf(chunk.bytes, node.ports.hash) >= CHECKPOINT_FORMAT_LEVEL;
+      snapshotLevelOf(chunk.bytes, node.ports.hash) >= LEVELS.min;
   }
 
   #awaitAtClose(work: Promise<unknown>): void {

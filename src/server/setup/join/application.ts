@@ -21,15 +21,8 @@ import {
   type SecureEndpoint,
   sleep,
 } from "../../../base/mod.ts";
+import { LEVELS, parseRemoteReason } from "../../../model/mod.ts";
 import {
-  CHECKPOINT_FORMAT_LEVEL,
-  LEVELS,
-  parseRemoteReason,
-  QUOTA_FORMAT_LEVEL,
-  REGISTRY_FORMAT_LEVEL,
-} from "../../../model/mod.ts";
-import {
-  type Application,
   decodeMemberRpc,
   encodeMemberRpc,
   encodeRegistry,
@@ -112,17 +105,16 @@ const RETRY_MS = 250;
 export async function joinCluster(options: JoinOptions): Promise<Result<void, JoinError>> {
   const { ports, directory: path, invitation: { clusterName, epoch, name: node } } = options;
   const cluster = clusterId(ports.hash, clusterName);
-  const place = { ...ports, path, cluster, epoch, node, level: REGISTRY_FORMAT_LEVEL };
+  const place = { ...ports, path, cluster, epoch, node };
   const opened = await openJoiningDirectory(place, ports.hash.sha256(options.invitation.secret));
   if (!opened.ok) return err({ reason: describeStorageError(opened.error) });
   const directory = opened.value;
-  const levels = { min: REGISTRY_FORMAT_LEVEL, max: LEVELS.max };
   const self = {
     id: node,
     cluster: deriveClusterId(place),
     directory: directory.id,
     boot: 0,
-    levels,
+    levels: LEVELS,
   };
   try {
     return directory.isComplete ? ok() : await join(options, self, directory);
@@ -254,8 +246,8 @@ async function ask(
   }
   const keys = options.keys === undefined ? [] : [options.keys.own];
   const application = { kind: "application", secret, location, keys, version, isSpare } as const;
-  const request = (levelMax: number) =>
-    encodeMemberRpc({ ...application, ...quotasToTell(options, levelMax) });
+  const quota = ownQuota(options.storage ?? {}, capacityOf(options));
+  const request = encodeMemberRpc({ ...application, quota });
   const answer = await call({ ports, self }, dialed.value, request);
   if (!answer.ok) {
     const { reason, isRefused } = answer.error;
@@ -295,19 +287,4 @@ async function dial(
     if (error instanceof NetworkError) return err(error);
     throw error;
   }
-}
-
-/** The quotas of this node at each format level that a member supports, as it may use any of them. */
-function quotasToTell(
-  options: JoinOptions,
-  levelMax: number,
-): Pick<Application, "quotaBytes" | "quotas"> {
-  const capacity = capacityOf(options);
-  const quotaAt = (level: number) =>
-    level > levelMax ? undefined : ownQuota(options.storage ?? {}, capacity, level);
-  const { bytes, keyBytes } = quotaAt(CHECKPOINT_FORMAT_LEVEL) ?? {};
-  return {
-    quotaBytes: quotaAt(QUOTA_FORMAT_LEVEL)?.bytes,
-    quotas: bytes === undefined || keyBytes === undefined ? undefined : { bytes, keyBytes },
-  };
 }

@@ -4,20 +4,7 @@
  * of check or step does not compile until it is listed here.
  */
 
-import { limits } from "../../../base/mod.ts";
-import {
-  AUTHOR_FORMAT_LEVEL,
-  DENO_KV_STEPS_FORMAT_LEVEL,
-  ETCD_API_FORMAT_LEVEL,
-  LARGER_COMMANDS_FORMAT_LEVEL,
-  LARGEST_COMMANDS_FORMAT_LEVEL,
-  LEVELS,
-  LOGIN_FORMAT_LEVEL,
-  REGISTRY_FORMAT_LEVEL,
-  SETTINGS_FORMAT_LEVEL,
-  SHARING_FORMAT_LEVEL,
-  syntaxOf,
-} from "../../../model/mod.ts";
+import { syntaxOf } from "../../../model/mod.ts";
 import { leaseIdOfLifetime } from "../items/leases.ts";
 import type {
   Action,
@@ -30,7 +17,6 @@ import type {
   LeaseId,
   Mutation,
   RangeQuery,
-  RecordKind,
   RecordName,
   Step,
   StoredItem,
@@ -59,38 +45,18 @@ export type FootprintVisitor = {
   readonly lease?: (id: LeaseId) => void;
   /** A record is set or deleted. */
   readonly record?: (mutation: Extract<Mutation, RecordName>) => void;
-  /** A part of the command cannot be decoded below this format level. */
-  readonly level?: (level: number) => void;
-};
-
-const RECORD_LEVELS: Readonly<Record<RecordKind, number>> = {
-  token: LEVELS.min,
-  policy: LEVELS.min,
-  setting: SETTINGS_FORMAT_LEVEL,
-  member: REGISTRY_FORMAT_LEVEL,
-  invitation: REGISTRY_FORMAT_LEVEL,
-  login: LOGIN_FORMAT_LEVEL,
 };
 
 /** Reports the checks, then the steps, then the steps of the other branch. */
 export function visitFootprint(command: Command, visitor: FootprintVisitor): void {
-  if (command.sender !== undefined) visitor.level?.(SHARING_FORMAT_LEVEL);
-  if (command.author !== undefined) visitor.level?.(AUTHOR_FORMAT_LEVEL);
-  if ("action" in command) {
-    visitor.level?.(ETCD_API_FORMAT_LEVEL);
-    return visitAction(command.action, visitor);
-  }
+  if ("action" in command) return visitAction(command.action, visitor);
   for (const check of command.checks) visitCheck(check, visitor);
   if ("mutations" in command) {
     for (const mutation of command.mutations) visitStep(mutation, visitor);
     return;
   }
-  const { checks, steps, elseSteps } = command;
-  for (const step of steps) visitStep(step, visitor);
-  for (const step of elseSteps) visitStep(step, visitor);
-  const count = checks.length + steps.length + elseSteps.length;
-  if (count > limits.operationsPerCommandMax) visitor.level?.(LARGER_COMMANDS_FORMAT_LEVEL);
-  if (count > limits.operationsPerLargeCommandMax) visitor.level?.(LARGEST_COMMANDS_FORMAT_LEVEL);
+  for (const step of command.steps) visitStep(step, visitor);
+  for (const step of command.elseSteps) visitStep(step, visitor);
 }
 
 function visitCheck(check: Check, visitor: FootprintVisitor): void {
@@ -98,7 +64,6 @@ function visitCheck(check: Check, visitor: FootprintVisitor): void {
     case "value":
       return visitor.read?.(check.key);
     case "record":
-      return visitor.level?.(RECORD_LEVELS[check.of]);
     case "revision":
     case "exists":
       return;
@@ -111,13 +76,9 @@ function visitStep(step: Mutation | Step, visitor: FootprintVisitor): void {
   switch (step.kind) {
     case "put":
     case "putStamped": {
-      if (step.kind === "putStamped") visitor.level?.(DENO_KV_STEPS_FORMAT_LEVEL);
       if (step.keepsType === "always") visitor.readIfTyped?.(step.key);
       const lease = leaseIdOfLifetime(step.lifetime);
-      if (lease !== undefined) {
-        visitor.level?.(ETCD_API_FORMAT_LEVEL);
-        visitor.lease?.(lease);
-      }
+      if (lease !== undefined) visitor.lease?.(lease);
       return visitor.write?.(step);
     }
     case "get":
@@ -128,14 +89,12 @@ function visitStep(step: Mutation | Step, visitor: FootprintVisitor): void {
     case "min":
     case "max":
     case "combine":
-      if (step.kind === "combine") visitor.level?.(DENO_KV_STEPS_FORMAT_LEVEL);
       visitor.read?.(step.key);
       return visitor.write?.(step);
     case "deleteRange":
       return visitor.deleteRange?.(step.range);
     case "setRecord":
     case "deleteRecord":
-      visitor.level?.(RECORD_LEVELS[step.of]);
       return visitor.record?.(step);
     case "delete":
     case "expire":
@@ -171,7 +130,6 @@ function visitAction(action: Action, visitor: FootprintVisitor): void {
     case "renew":
     case "expireLeases":
     case "revokeLeases":
-      if (action.kind === "revokeLeases") visitor.level?.(SHARING_FORMAT_LEVEL);
       for (const id of action.ids) visitor.lease?.(id);
       return;
     case "grant":
@@ -221,17 +179,6 @@ export function recordsChangedBy(command: Command): Extract<Mutation, RecordName
   const all: Extract<Mutation, RecordName>[] = [];
   visitFootprint(command, { record: (mutation) => all.push(mutation) });
   return all;
-}
-
-/**
- * The lowest format level that knows all parts of the command. The content of a record or the
- * length of an action may need a higher one, which the maker of such a command checks. So may a put
- * that keeps its key's type, which has another form for lower levels (`put_types.ts`).
- */
-export function requiredLevel(command: Command): number {
-  let required = LEVELS.min;
-  visitFootprint(command, { level: (level) => required = Math.max(required, level) });
-  return required;
 }
 
 /** Undefined for a write or a transaction. */

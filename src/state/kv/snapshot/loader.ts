@@ -13,7 +13,6 @@ import {
   type Result,
   withReserve,
 } from "../../../base/mod.ts";
-import { SHARING_FORMAT_LEVEL } from "../../../model/mod.ts";
 import type { ValueStore } from "../../values/mod.ts";
 import { decodeOriginalOutcome } from "../commands/command.ts";
 import { ReplicatedData } from "../data.ts";
@@ -44,6 +43,7 @@ import { CheckpointReader } from "./checkpoint_reader.ts";
 import { type ItemVisitor, SnapshotSummary } from "./summary.ts";
 import { KvState } from "../store.ts";
 import type { Item, RecordSource, StateRecord } from "../types.ts";
+import { SHARING_FORMAT_LEVEL } from "../old_levels.ts";
 
 /** What a snapshot is decoded into: the full state, or only a summary of it. */
 type SnapshotDataTarget =

@@ -4,7 +4,7 @@
  */
 
 import type { Hash } from "../../../base/mod.ts";
-import { ETCD_API_FORMAT_LEVEL, SHARING_FORMAT_LEVEL } from "../../../model/mod.ts";
+import { LEVELS } from "../../../model/mod.ts";
 import {
   compactedBlock,
   headerBlock,
@@ -27,13 +27,12 @@ export type SnapshotDataHead = {
 };
 
 export class SnapshotDataWriter {
-  readonly level: number;
+  readonly level = LEVELS.min;
   readonly #records: readonly StateRecord[];
   readonly #summary: SnapshotSummary;
 
-  /** `records` are those of users and roles, which need format level 4. */
+  /** `records` are those of users and roles. */
   constructor(hash: Hash, records: readonly StateRecord[] = []) {
-    this.level = records.length > 0 ? SHARING_FORMAT_LEVEL : ETCD_API_FORMAT_LEVEL;
     this.#records = records;
     this.#summary = new SnapshotSummary(hash);
   }

@@ -66,8 +66,6 @@ export type BackupManagerOptions = {
   readonly origin: () => string;
   /** The id whose first digits are in the names of its backups. Usually it is the origin. */
   readonly backupId: () => string;
-  /** The id that version 0.1.0 puts into the names of backups. Clusters of one name share it. */
-  readonly sharedId: string;
   /** Reads the cluster's unique id from a backup. Backups of format level 1 have none. */
   readonly originIn: (backup: CheckedBackup) => string | undefined;
   readonly pause: LoadOptions["pause"];
@@ -92,8 +90,6 @@ const ABANDONED_MS = 24 * 3_600_000;
 
 export class ScheduledBackupManager {
   readonly #options: BackupManagerOptions;
-  /** Caches whether a backup of version 0.1.0, whose name does not tell, is this cluster's. */
-  readonly #isOwnByContent = new Map<string, boolean>();
   readonly #changes: ChangeKeeper;
   #hasReportedOthers = false;
   /** The names of the backups that were found damaged, while they exist. */
@@ -163,7 +159,9 @@ export class ScheduledBackupManager {
 
   /** Whether the name of the file at `path` contains this cluster's name and unique id. */
   hasOwnName(path: string): boolean {
-    return this.#isNamedAfter(this.#options.backupId(), fileNameOf(path));
+    const { backupId, cluster } = this.#options;
+    const name = parseBackupName(fileNameOf(path));
+    return name?.cluster === sanitiseClusterName(cluster) && backupId().startsWith(name.id);
   }
 
   /** The newest backup of this cluster that can be restored. */
@@ -211,8 +209,7 @@ export class ScheduledBackupManager {
     const { store, keep, isContinuous } = this.#options.plan;
     const names = await this.#namesakes();
     if (!names.ok) return names;
-    const own = await this.#ownAmong(names.value, nowMs);
-    if (!own.ok) return own;
+    const own = this.#ownAmong(names.value);
     const isValid = async (name: string) =>
       pathInStore(store, name) === justSaved?.path
         ? ok(true)
@@ -220,7 +217,7 @@ export class ScheduledBackupManager {
     const rules = { ...given, keep, nowMs, isValid, isContinuous };
     const changes = await this.#changes.all((file) => endsExpiredChanges(file, rules));
     if (!changes.ok) return changes;
-    const expired = await expiredFiles({ full: own.value, changes: changes.value }, rules);
+    const expired = await expiredFiles({ full: own, changes: changes.value }, rules);
     if (!expired.ok) return expired;
     const abandoned = names.value.filter((name) => this.#isAbandoned(name, names.value, nowMs));
     const all = [...expired.value.full, ...abandoned];
@@ -241,30 +238,14 @@ export class ScheduledBackupManager {
     return listFiles(store, { prefix: `${sanitiseClusterName(cluster)}-` });
   }
 
-  /**
-   * Selects this cluster's backups. A file named by version 0.1.0 has no unique id in its name and
-   * must be read to find its owner, which is done only when it is old enough to be deleted.
-   */
-  async #ownAmong(names: readonly string[], nowMs: number): Promise<Result<string[], string>> {
-    const { plan: { keep }, origin, sharedId } = this.#options;
-    const known = this.#isOwnByContent;
-    for (const name of known.keys()) if (!names.includes(name)) known.delete(name);
-    const own: string[] = [];
-    const others: string[] = [];
-    for (const file of names) {
-      const name = parseBackupName(file);
-      if (name?.cluster !== sanitiseClusterName(this.#options.cluster)) continue;
-      const isShared = this.#isNamedAfter(sharedId, file);
-      if (isShared && nowMs - name.atMs <= keep.allMs) continue;
-      if (isShared && !known.has(file)) {
-        const read = await this.#read(file);
-        if (!read.ok) return read;
-        known.set(file, read.value?.origin === origin());
-      }
-      (known.get(file) ?? this.hasOwnName(file) ? own : others).push(file);
-    }
+  #ownAmong(names: readonly string[]): string[] {
+    const cluster = sanitiseClusterName(this.#options.cluster);
+    const { own = [], others = [] } = Object.groupBy(
+      names.filter((file) => parseBackupName(file)?.cluster === cluster),
+      (file) => this.hasOwnName(file) ? "own" : "others",
+    );
     this.#reportOthers(others);
-    return ok(own);
+    return own;
   }
 
   #reportOthers(files: readonly string[]): void {
@@ -311,11 +292,6 @@ export class ScheduledBackupManager {
     if (this.hasOwnName(name)) this.#damaged.add(name);
     this.#options.log.warn("damaged backup found", { reason });
     return ok(undefined);
-  }
-
-  #isNamedAfter(id: string, file: string): boolean {
-    const name = parseBackupName(file);
-    return name?.cluster === sanitiseClusterName(this.#options.cluster) && id.startsWith(name.id);
   }
 
   /** Whether a killed process has left `name`: an unfinished file, or a checksum without its file. */

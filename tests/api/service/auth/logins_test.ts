@@ -201,14 +201,6 @@ Deno.test("a late request neither replaces a newer invitation nor brings one bac
   assert.equal(await again(), "outdated");
 });
 
-Deno.test("below level 3, no command names an invitation for a user", async () => {
-  const { logins, create, replica } = await setUp({ level: 2 });
-  const refused = await logins.invite(ROOT, { name: "ann", roles: [] });
-  assert.equal(errorOf(refused).code, "upgradeIncomplete");
-  await create("ci", { prefixes: ["app/"] });
-  assert.ok(!JSON.stringify(replica.commands).includes("login"));
-});
-
 Deno.test("the lifetime of an invitation has limits", async () => {
   const { logins } = await setUp();
   const invite = (ttlMs: number) => logins.invite(ROOT, { name: "ann", roles: [], ttlMs });
@@ -258,20 +250,6 @@ Deno.test("a token for a prefix is refused as a whole if its rules are", async (
     assert.match(errorOf(refused).detail, reason);
     assert.deepEqual([...replica.state.records("token"), ...replica.state.records("policy")], []);
   }
-});
-
-Deno.test("lifetimes and quotas need level 4, and nothing is made without them", async () => {
-  const { tokens, logins, quotas, replica } = await setUp();
-  const { applied } = replica.state;
-  const ci = { name: "ci", roles: [] };
-  const answers = [
-    await tokens.create(ROOT, { ...ci, lifetimeMs: 1 }),
-    await tokens.create(ROOT, { ...ci, prefixes: ["a/"], quotaBytes: 1 }),
-    await logins.invite(ROOT, { ...ci, lifetimeMs: 1 }),
-    await quotas.set(ROOT, { prefix: utf8("a/"), quotaBytes: 1 }),
-  ];
-  for (const answer of answers) assert.equal(errorOf(answer).code, "upgradeIncomplete");
-  assert.deepEqual([valueOf(await quotas.list(ROOT)), replica.state.applied], [[], applied]);
 });
 
 Deno.test("a late request does not undo a later change of a quota", async () => {

@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { err, limits, ok, type Result, utf8 } from "../../../../src/base/mod.ts";
 import { parsePolicy, type RuleWithLocation } from "../../../../src/model/access/mod.ts";
-import { raiseLevelCommand } from "../../../../src/state/kv/mod.ts";
 import type { ClusterStatus } from "../../../../src/node/mod.ts";
 import { nativeHash } from "../../../../src/server/platform/mod.ts";
 import {
@@ -23,7 +22,6 @@ import { VirtualClock } from "../../../support/virtual_clock.ts";
 import { valueOf } from "../../../support/value_of.ts";
 
 const ANN: Caller = { name: "ann", roles: [] };
-const LATER = 5_000;
 const hash = nativeHash();
 
 type Options = { readonly required?: boolean; readonly file?: string };
@@ -273,17 +271,10 @@ Deno.test("a name with a space does not share the permissions of a name with a r
   assert.deepEqual(answers, ["forbidden", "forbidden", "yes"]);
 });
 
-Deno.test("Policies.add() stores no rule that a node of the cluster cannot parse", async () => {
-  const { policies, replica } = await setUp();
+Deno.test("Policies.add() takes any name, up to a length", async () => {
+  const { policies } = await setUp();
   const add = async (rule: string) => codeOf(await policies.add(ANN, rule, { timeoutMs: 0 }));
-  const raise = (level: number) =>
-    replica.execute(raiseLevelCommand(replica.state.records("setting"), level), LATER);
   const rules = ["p, system:apiserver, *, read", "g, Zoë, role:ops"];
-  await raise(2);
-  for (const rule of rules) assert.equal(await add(rule), "upgradeIncomplete");
-  assert.deepEqual(replica.state.records("policy"), []);
-  assert.equal(await add("p, role:ops, *, read"), "done");
-  await raise(3);
   for (const rule of rules) assert.equal(await add(rule), "done");
   assert.equal(await add(`p, ann, ${"é".repeat(1_000)}, read`), "policyInvalid");
 });

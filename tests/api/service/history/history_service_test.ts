@@ -254,17 +254,6 @@ Deno.test("expiry and the end of a lease are named as causes", async () => {
   );
 });
 
-Deno.test("commands name no author while older nodes may have to apply them", async () => {
-  const cluster = new SimCluster({ nodes: 1 });
-  cluster.levelMax.set("n1", 3);
-  await cluster.start("n1");
-  await cluster.ready();
-  const site = Object.assign(new Site(cluster), { caller: named("ann") });
-  assert.deepEqual(await site.changes(ALL, { since: await site.put("a", "1") - 1 }), [
-    `${site.state.applied} - a=1`,
-  ]);
-});
-
 Deno.test("values with the same checksum differ", async () => {
   const site = await Site.started();
   const since = await site.put("a", checkedRecord("one"));

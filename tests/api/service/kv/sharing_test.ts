@@ -124,18 +124,6 @@ Deno.test("a full prefix is named in the refusal, and a late request does not ch
   ]);
 });
 
-Deno.test("below level 4, leases have no owner, and what needs one writes nothing", async () => {
-  const { replica, service, grant } = await setUp(3);
-  assert.equal(codeOf(await service.leases.renew(GREEDY, [await grant(SOLO)])), "done");
-  const { applied } = replica.state;
-  assert.ok(!(await service.leases.revokeAllOf(ADMIN, "solo")).ok);
-  assert.ok(!(await service.quotas.set(ADMIN, { prefix: utf8("a"), quotaBytes: 1 })).ok);
-  assert.deepEqual([replica.state.applied, replica.commands.filter((one) => one.sender)], [
-    applied,
-    [],
-  ]);
-});
-
 Deno.test("a caller without any permission writes nothing to the log by any operation", async () => {
   const caller: Caller = { name: "stranger", roles: [] };
   const [key, once] = [utf8("k"), { idempotencyKey: "1" }];

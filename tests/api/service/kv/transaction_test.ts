@@ -104,12 +104,12 @@ Deno.test("Service.transact() enforces the limits of single writes and of transa
   assert.equal(await refused({ ...put, value: large, contentType: "" }), "valueTooLarge");
   assert.equal(await refused({ ...put, contentType: "a\nb" }), "contentTypeInvalid");
   const many = (count: number) => new Array<StepRequest>(count).fill({ kind: "get", key: KEY });
-  const { operationsPerCommandMax } = limits;
+  const { operationsPerLargeCommandMax } = limits;
   assert.equal(
-    await transact({ steps: many(1), elseSteps: many(operationsPerCommandMax - 1) }),
+    await transact({ steps: many(1), elseSteps: many(operationsPerLargeCommandMax - 1) }),
     "ok",
   );
-  const over = await transact({ steps: many(1), elseSteps: many(operationsPerCommandMax) });
+  const over = await transact({ steps: many(1), elseSteps: many(operationsPerLargeCommandMax) });
   assert.match(over, /^upgradeIncomplete/);
   assert.match(await transact({ steps: many(10_001) }), /^bodyInvalid: .* has 10001/);
   assert.equal(replica.commands.length, 1);

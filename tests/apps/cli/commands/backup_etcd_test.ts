@@ -50,7 +50,7 @@ Deno.test("backup-etcd keeps the counts of items, and ends the leases that etcd 
     item("c", { lease: 3n }),
   ];
   const { reader, state, head } = await read(items, new Map([[1n, 20], [2n, -1]]));
-  assert.deepEqual([head.level, state.level, state.applied, state.compacted], [3, 3, 50, 50]);
+  assert.deepEqual([head.level, state.level, state.applied, state.compacted], [4, 4, 50, 50]);
   const a = state.find(utf8("a"));
   assert.deepEqual([a?.created, a?.revision, a?.version, a?.lease], [7, 9, 3, 1n]);
   assert.deepEqual(state.leases.get(1n), {

@@ -30,15 +30,10 @@ Deno.test("clock sync says what it has done", async () => {
   }
 });
 
-Deno.test("clock sync needs a finished upgrade, and clocks that agree", async () => {
-  for (const [level, code] of [[3, "upgradeIncomplete"], [4, "clockRefused"]] as const) {
-    const cluster = new SimCluster({ nodes: 2 });
-    cluster.levelMax.set("n2", level);
-    for (const id of cluster.ids) await cluster.start(id);
-    await cluster.clock.until(() => cluster.node("n1").state.level === level);
-    cluster.host("n2").wallOffsetMs = 60_000;
-    const { admin } = new Service({ replica: cluster.node("n1"), clock: cluster.clock });
-    const answer = await cluster.wait(admin.syncClock(nobody));
-    assert.deepEqual(answer.ok || [answer.error.code, answer.error.effect], [code, "none"]);
-  }
+Deno.test("clock sync needs clocks that agree", async () => {
+  const cluster = await SimCluster.started({ nodes: 2 });
+  cluster.host("n2").wallOffsetMs = 60_000;
+  const { admin } = new Service({ replica: cluster.node("n1"), clock: cluster.clock });
+  const answer = await cluster.wait(admin.syncClock(nobody));
+  assert.deepEqual(answer.ok || [answer.error.code, answer.error.effect], ["clockRefused", "none"]);
 });

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { type Disk, latin1Text, utf8 } from "../../../../src/base/mod.ts";
-import { CHECKPOINT_FORMAT_LEVEL } from "../../../../src/model/mod.ts";
 import { nativeHash, systemClock } from "../../../../src/server/platform/mod.ts";
 import { TERM_STARTS_MAX } from "../../../../src/consensus/raft/mod.ts";
 import { openRecovery, type Recovery } from "../../../../src/server/setup/mod.ts";
@@ -11,6 +10,7 @@ import { cutTo, overwrite } from "../../../storage/support.ts";
 import { disksOf } from "../../../support/disks_of.ts";
 import { checkedRecord } from "../../../support/same_checksum.ts";
 import { SimCluster } from "../../../support/sim_cluster.ts";
+import { oldCluster } from "../../../sim/old_clusters.ts";
 
 function stopped(cluster: SimCluster): Disk {
   return disksOf(new Map(cluster.ids.map((id) => [id, cluster.disk(id)])));
@@ -73,57 +73,54 @@ Deno.test("recovery uses the log with the highest term, even if another one is l
   }
 });
 
-for (const levelMax of [3, 4]) {
-  const started = async (nodes: number, snapshotEntries: number) => {
-    const cluster = new SimCluster({ nodes, snapshotEntries });
-    for (const id of cluster.ids) {
-      cluster.levelMax.set(id, levelMax);
-      await cluster.start(id);
-    }
-    await cluster.ready();
-    await write(cluster, "common");
-    return cluster;
-  };
-
-  for (const snapshotEntries of [1_000, 3]) {
-    const name = `level ${levelMax}, snapshots after ${snapshotEntries} entries`;
-    Deno.test(`recovery prefers added members to the terms of a copy that was alone, ${name}`, async () => {
-      const cluster = await started(1, snapshotEntries);
-      const copy = cluster.disk("n1").afterCrash("drop");
-      for (const id of ["n2", "n3"]) await cluster.grow(id, "n1");
-      await write(cluster, "later");
-      for (const id of ["n1", "n2", "n3"]) cluster.kill(id);
-      cluster.copyTo("n1", copy);
-      for (let count = 0; count < 4; count++) {
-        await cluster.start("n1");
-        await write(cluster, "alone", 1);
-        cluster.kill("n1");
-      }
-      const disk = disksOf(new Map(["n1", "n2", "n3"].map((id) => [id, cluster.disk(id)])));
-      const recovery = open(disk, ["/n1", "/n2", "/n3"]);
-      assert.notEqual(recovery.found[0].id, "n1");
-      assert.deepEqual(recovery.rivals.map(({ node }) => node.id), ["n1"]);
-      assert.equal(await isComplete(recovery), false);
-    });
+const started = async (nodes: number, snapshotEntries: number) => {
+  const cluster = new SimCluster({ nodes, snapshotEntries });
+  for (const id of cluster.ids) {
+    await cluster.start(id);
   }
+  await cluster.ready();
+  await write(cluster, "common");
+  return cluster;
+};
 
-  Deno.test(`recovery names committed writes that a restored majority lacks, level ${levelMax}`, async () => {
-    const cluster = await started(3, 1_000);
-    const copies = ["n1", "n2"].map((id) => [id, cluster.disk(id).afterCrash("drop")] as const);
-    const index = cluster.node("n3").applied + 1;
-    await write(cluster, "lost");
-    const commit = cluster.node("n3").applied;
-    for (const id of cluster.ids) cluster.kill(id);
-    for (const [id, disk] of copies) cluster.copyTo(id, disk);
-    for (const [id] of copies) await cluster.start(id);
+for (const snapshotEntries of [1_000, 3]) {
+  const name = `snapshots after ${snapshotEntries} entries`;
+  Deno.test(`recovery prefers added members to the terms of a copy that was alone, ${name}`, async () => {
+    const cluster = await started(1, snapshotEntries);
+    const copy = cluster.disk("n1").afterCrash("drop");
+    for (const id of ["n2", "n3"]) await cluster.grow(id, "n1");
     await write(cluster, "later");
-    for (const [id] of copies) cluster.kill(id);
-    const recovery = open(stopped(cluster), ["/n1", "/n2", "/n3"]);
-    const rivals = recovery.rivals.map((one) => [one.node.id, one.index, one.commit]);
-    assert.deepEqual(rivals, [["n3", index, commit]]);
+    for (const id of ["n1", "n2", "n3"]) cluster.kill(id);
+    cluster.copyTo("n1", copy);
+    for (let count = 0; count < 4; count++) {
+      await cluster.start("n1");
+      await write(cluster, "alone", 1);
+      cluster.kill("n1");
+    }
+    const disk = disksOf(new Map(["n1", "n2", "n3"].map((id) => [id, cluster.disk(id)])));
+    const recovery = open(disk, ["/n1", "/n2", "/n3"]);
+    assert.notEqual(recovery.found[0].id, "n1");
+    assert.deepEqual(recovery.rivals.map(({ node }) => node.id), ["n1"]);
     assert.equal(await isComplete(recovery), false);
   });
 }
+
+Deno.test("recovery names committed writes that a restored majority lacks", async () => {
+  const cluster = await started(3, 1_000);
+  const copies = ["n1", "n2"].map((id) => [id, cluster.disk(id).afterCrash("drop")] as const);
+  const index = cluster.node("n3").applied + 1;
+  await write(cluster, "lost");
+  const commit = cluster.node("n3").applied;
+  for (const id of cluster.ids) cluster.kill(id);
+  for (const [id, disk] of copies) cluster.copyTo(id, disk);
+  for (const [id] of copies) await cluster.start(id);
+  await write(cluster, "later");
+  for (const [id] of copies) cluster.kill(id);
+  const recovery = open(stopped(cluster), ["/n1", "/n2", "/n3"]);
+  const rivals = recovery.rivals.map((one) => [one.node.id, one.index, one.commit]);
+  assert.deepEqual(rivals, [["n3", index, commit]]);
+  assert.equal(await isComplete(recovery), false);
+});
 
 async function write(cluster: SimCluster, prefix: string, count = 5): Promise<void> {
   for (let number = 0; number < count; number++) {
@@ -222,22 +219,19 @@ async function isComplete(recovery: Recovery): Promise<boolean> {
   return recovery.isComplete(loaded.value.state);
 }
 
-for (const levelMax of [1, 3]) {
-  Deno.test(`recovery refuses directories of two clusters with one name, at level ${levelMax}`, async () => {
-    const disks = new Map<string, Disk>();
-    for (const seed of [1, 2]) {
-      const cluster = new SimCluster({ nodes: 3, seed });
-      for (const id of cluster.ids) {
-        cluster.levelMax.set(id, levelMax);
-        await cluster.start(id);
-      }
-      await cluster.ready();
-      await cluster.clock.advance(1_000);
-      disks.set(`n${seed}`, cluster.disk(`n${seed}`).afterCrash("drop"));
+Deno.test("recovery refuses directories of two clusters with one name", async () => {
+  const disks = new Map<string, Disk>();
+  for (const seed of [1, 2]) {
+    const cluster = new SimCluster({ nodes: 3, seed });
+    for (const id of cluster.ids) {
+      await cluster.start(id);
     }
-    assert.match(refusal(disksOf(disks), ["/n1", "/n2"]), /data of different clusters/);
-  });
-}
+    await cluster.ready();
+    await cluster.clock.advance(1_000);
+    disks.set(`n${seed}`, cluster.disk(`n${seed}`).afterCrash("drop"));
+  }
+  assert.match(refusal(disksOf(disks), ["/n1", "/n2"]), /data of different clusters/);
+});
 
 Deno.test("recovery knows a founder without a registry, although all voters were replaced", async () => {
   const cluster = await SimCluster.started({ nodes: 1 });
@@ -306,19 +300,10 @@ Deno.test("a salvage does not use the snapshots of another cluster with the same
 });
 
 Deno.test("a salvage takes the sound blocks of an image if nothing else is left", async () => {
-  const cluster = new SimCluster({ nodes: 1, snapshotEntries: 10, segmentBytes: 2_048 });
-  cluster.levelMax.set("n1", CHECKPOINT_FORMAT_LEVEL - 1);
-  await cluster.start("n1");
-  await cluster.ready();
-  for (let count = 0; count < 45; count++) {
-    await cluster.put("n1", `key${count}`, "x".repeat(20_000));
-    await cluster.clock.advance(50);
-  }
-  await cluster.clock.advance(1_000);
-  await cluster.stop("n1");
+  const { cluster } = await oldCluster(3);
   const disk = cluster.disk("n1");
   for (const name of disk.list("data/snapshots")) {
-    disk.corrupt(`data/snapshots/${name}`, 200_000, 1);
+    disk.corrupt(`data/snapshots/${name}`, 1_500, 1);
   }
   assert.match(refusal(stopped(cluster), ["/n1"]), /the snapshot is damaged.* --salvage /);
   const recovery = salvage(cluster, ["n1"]);

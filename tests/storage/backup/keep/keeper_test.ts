@@ -18,15 +18,10 @@ import { SimDisk } from "../../../support/sim_disk.ts";
 
 const DAY_MS = 86_400_000;
 const NOW_MS = 1_000 * DAY_MS;
-const SHARED_ID = "cdf9599b";
 
 /** A cluster and a backup of it. */
-async function clusterOf(
-  seed: number,
-  levelMax = 3,
-): Promise<{ origin: string; bytes: Uint8Array }> {
+async function clusterOf(seed: number): Promise<{ origin: string; bytes: Uint8Array }> {
   const cluster = new SimCluster({ nodes: 1, seed });
-  cluster.levelMax.set("n1", levelMax);
   await cluster.start("n1");
   await cluster.clock.advance(1_000);
   const backup = cluster.node("n1").backup();
@@ -38,7 +33,7 @@ async function clusterOf(
   return { origin: backup.value.origin, bytes: concat(frames) };
 }
 
-const [own, other, levelOne] = [await clusterOf(1), await clusterOf(2), await clusterOf(3, 1)];
+const [own, other] = [await clusterOf(1), await clusterOf(2)];
 
 function place(store?: BackupStore) {
   const disk = new SimDisk();
@@ -57,7 +52,6 @@ function place(store?: BackupStore) {
     cluster: "sim",
     origin: () => own.origin,
     backupId: () => own.origin,
-    sharedId: SHARED_ID,
     originIn: ({ head, records }) => storedRegistry(records, hex(head.cluster))?.origin,
     pause: () => Promise.resolve(),
   });
@@ -75,8 +69,8 @@ function place(store?: BackupStore) {
   return { disk, log, keeper, add, prune };
 }
 
-Deno.test("clusters of one name have origins of their own, also at level 1", () => {
-  assert.equal(new Set([own, other, levelOne].map(({ origin }) => origin.slice(0, 8))).size, 3);
+Deno.test("clusters of one name have origins of their own", () => {
+  assert.equal(new Set([own, other].map(({ origin }) => origin.slice(0, 8))).size, 2);
 });
 
 Deno.test("the files of a cluster with the same name are neither deleted nor reported as own", async () => {
@@ -89,22 +83,6 @@ Deno.test("the files of a cluster with the same name are neither deleted nor rep
   add(own.origin, 50, own.bytes, ".tmp");
   const newest = add(own.origin, 0.5, own.bytes);
   assert.deepEqual(await prune(), [...theirs, newest].sort());
-});
-
-Deno.test("backups of version 0.1.0 are deleted only if their content shows the owner", async () => {
-  const { log, add, prune } = place();
-  add(SHARED_ID, 40, own.bytes);
-  const kept = [
-    add(SHARED_ID, 41, other.bytes),
-    add(SHARED_ID, 42, levelOne.bytes),
-    add(SHARED_ID, 43, own.bytes.subarray(0, 100)),
-    add(own.origin, 0.5, own.bytes),
-  ];
-  for (const _ of [1, 2]) assert.deepEqual(await prune(), kept.toSorted());
-  const said = log.of(
-    "backups of another or an unknown owner are kept; delete them when nobody needs them",
-  );
-  assert.equal(said.length, 1);
 });
 
 Deno.test("the surviving backup is read again, although it was whole when it was saved", async () => {
