@@ -1,27 +1,20 @@
 /** The port to the services that give a role short-lived keys for object storage. */
 
-export type RoleRequest =
-  | {
-    readonly kind: "webIdentity";
-    readonly arn: string;
-    readonly token: string;
-    readonly session: string;
-  }
-  | { readonly kind: "profile"; readonly name: string }
-  | { readonly kind: "container" | "instance" };
+export type RoleRequest = {
+  /** Whether the metadata service of the machine may be asked. */
+  readonly usesInstanceRole: boolean;
+  /** Set if the store has refused the last keys. */
+  readonly isRefused: boolean;
+  /** With `web`, this says how to reach the token service. */
+  readonly region: string;
+  readonly web: (url: string, init: RequestInit) => Promise<Response>;
+};
 
 export type RoleKeys = {
   readonly accessKeyId: string;
   readonly secretAccessKey: string;
   readonly sessionToken?: string | undefined;
-  readonly expiresAtMs?: number | undefined;
 };
 
-/** How to reach the token service. */
-export type RoleRoute = {
-  readonly region: string;
-  readonly web: (url: string, init: RequestInit) => Promise<Response>;
-};
-
-/** Asks for new keys at each call. */
-export type FetchRoleKeys = (request: RoleRequest, route: RoleRoute) => Promise<RoleKeys>;
+/** Finds the role of this process, keeps its keys, and renews them before they expire. */
+export type FetchRoleKeys = (request: RoleRequest) => Promise<RoleKeys>;

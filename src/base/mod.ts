@@ -41,5 +41,5 @@ export * from "./turns.ts";
 export * from "./variables.ts";
 export * from "./states.ts";
 export { type JsonFault, jsonFault } from "./json_fault.ts";
-export type { FetchRoleKeys, RoleKeys, RoleRequest, RoleRoute } from "./cloud_roles.ts";
+export type { FetchRoleKeys, RoleKeys, RoleRequest } from "./cloud_roles.ts";
 export { inOrder } from "./in_order.ts";

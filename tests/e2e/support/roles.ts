@@ -29,13 +29,17 @@ const keys = {
   Expiration: expiry.toISOString(),
 };
 const asked = new Set<string>();
+let refusesNext = false;
+let handedOut = 0;
 const tag = (name: string, text: string) => `<${name}>${text}</${name}>`;
 
 async function answer(request: Request): Promise<Response> {
   const [{ pathname }, { headers }] = [new URL(request.url), request];
   if (pathname.startsWith("/shop")) {
     assert.equal(headers.get("x-amz-security-token"), "session");
-    return await objects.handle(request);
+    if (!refusesNext) return await objects.handle(request);
+    refusesNext = false;
+    return new Response(tag("Error", tag("Code", "ExpiredToken")), { status: 400 });
   }
   const form = new URLSearchParams(await request.text());
   const call = form.get("Action") ?? pathname.split("/")[1] ?? "";
@@ -46,6 +50,9 @@ async function answer(request: Request): Promise<Response> {
     case "agent":
       assert.equal(headers.get("authorization"), "of-pod");
       return Response.json(keys);
+    case "revoked":
+      refusesNext = ++handedOut === 1;
+      return Response.json({ ...keys, ...refusesNext && { AccessKeyId: "revoked" } });
     case "broken":
       return new Response(secret);
     case "federation":
@@ -86,6 +93,9 @@ aws_secret_access_key = b
 [profile assumed]
 role_arn = ${ARN}
 source_profile = user
+[profile orphan]
+role_arn = ${ARN}
+source_profile = missing
 [profile machine]
 role_arn = ${ARN}
 credential_source = Ec2InstanceMetadata
@@ -115,6 +125,8 @@ const CASES: [variables: Record<string, string>, calls: string, says?: RegExp][]
     "broken",
     /\(the answer is malformed\)/,
   ],
+  [{ AWS_CONTAINER_CREDENTIALS_FULL_URI: `${url}/revoked` }, "revoked"],
+  [{ AWS_PROFILE: "orphan" }, "", /cannot get credentials for the profile orphan/],
   [{ AWS_PROFILE: "assumed" }, "AssumeRole"],
   [{ AWS_PROFILE: "person" }, "federation"],
   [{}, "", /no credentials/],
@@ -147,6 +159,7 @@ try {
     assert.match(new TextDecoder().decode(concat([stdout, stderr])), says);
     assert.equal([...asked].join(), calls);
   }
+  assert.equal(handedOut, 2, "keys are kept until the store refuses them");
 } finally {
   Deno.removeSync(home, { recursive: true });
   await server.shutdown();

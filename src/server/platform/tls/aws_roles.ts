@@ -1,9 +1,6 @@
-/**
- * Gets the keys of a role from one of AWS's providers, which is loaded at its first use. Their
- * default chain is not used, because it ends by asking the machine's metadata service.
- */
+/** Gets the keys of a role from AWS's default chain, which is loaded at its first use. */
 
-import type { RoleKeys, RoleRequest, RoleRoute } from "../../../base/mod.ts";
+import type { FetchRoleKeys, RoleRequest } from "../../../base/mod.ts";
 
 type SdkRequest = {
   readonly method: string;
@@ -16,58 +13,63 @@ type SdkRequest = {
   readonly body?: BodyInit;
 };
 
+const TIMEOUT_MS = 20_000;
 const LOCAL_SERVICE = { timeout: 3_000, maxRetries: 1 };
+/** No URL, so no request can be sent to it. */
+const NOWHERE = "needs-instance-role";
 /** Without a logger, the providers write warnings to the console. */
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
-export async function fetchRoleKeys(request: RoleRequest, route: RoleRoute): Promise<RoleKeys> {
-  const { expiration, ...keys } = await ask(request, route);
-  return { ...keys, expiresAtMs: expiration?.getTime() };
+/** `variables` are those of the process, without the quotes that Docker leaves around them. */
+export function awsChain(variables: Readonly<Record<string, string>>): FetchRoleKeys {
+  let chain: ((options: { forceRefresh: boolean }) => ReturnType<FetchRoleKeys>) | undefined;
+  let web: RoleRequest["web"];
+  return async (request) => {
+    const { defaultProvider } = await import("@aws-sdk/credential-provider-node");
+    const { AWS_ROLE_ARN: roleArn, AWS_WEB_IDENTITY_TOKEN_FILE: webIdentityTokenFile } = variables;
+    if (!request.usesInstanceRole) switchOffMetadataService();
+    web = request.web; // It changes with the file of `AWS_CA_BUNDLE`.
+    chain ??= defaultProvider({
+      ...LOCAL_SERVICE,
+      ...roleArn && webIdentityTokenFile && { roleArn, webIdentityTokenFile },
+      roleSessionName: variables["AWS_ROLE_SESSION_NAME"] ?? "keva",
+      profile: variables["AWS_PROFILE"] ?? "default",
+      ignoreCache: true,
+      logger,
+      // Without a region, or in the mode "auto", a client would ask the metadata service for it.
+      parentClientConfig: { region: request.region },
+      clientConfig: {
+        defaultsMode: "standard",
+        requestHandler: { handle: (sent: SdkRequest) => send(sent, web) },
+      },
+    });
+    return await chain({ forceRefresh: request.isRefused }).catch((error) => {
+      throw new Error(reasonOf(error));
+    });
+  };
 }
 
-async function ask(
-  request: RoleRequest,
-  { region, web }: RoleRoute,
-): Promise<RoleKeys & { readonly expiration?: Date }> {
-  // Without a region, or in the mode "auto", a client would ask the metadata service where it runs.
-  const clients = {
-    logger,
-    parentClientConfig: { region },
-    clientConfig: {
-      defaultsMode: "standard",
-      requestHandler: { handle: (sent: SdkRequest) => send(sent, web) },
-    },
-  } as const;
-  switch (request.kind) {
-    case "webIdentity": {
-      const { fromWebToken } = await import("@aws-sdk/credential-provider-web-identity");
-      const { arn: roleArn, token: webIdentityToken, session: roleSessionName } = request;
-      return await fromWebToken({ ...clients, roleArn, webIdentityToken, roleSessionName })();
-    }
-    case "profile": {
-      const { fromIni } = await import("@aws-sdk/credential-provider-ini");
-      const callerClientConfig = { region: () => Promise.resolve(region) };
-      return await fromIni({ ...clients, profile: request.name, ignoreCache: true })({
-        callerClientConfig,
-      });
-    }
-    case "container": {
-      const { fromHttp } = await import("@aws-sdk/credential-provider-http");
-      return await fromHttp({ ...LOCAL_SERVICE, logger })();
-    }
-    case "instance": {
-      const { fromInstanceMetadata } = await import("@smithy/credential-provider-imds");
-      return await fromInstanceMetadata({ ...LOCAL_SERVICE, logger })();
-    }
-  }
+/** The chain has no option for this, and a profile's `credential_source` ignores its switch. */
+function switchOffMetadataService(): void {
+  Deno.env.set("AWS_EC2_METADATA_DISABLED", "true");
+  Deno.env.set("AWS_EC2_METADATA_SERVICE_ENDPOINT", NOWHERE);
+}
+
+function reasonOf({ message, cause }: Error): string {
+  const said = (cause as Error | undefined)?.message ?? message;
+  if (said.includes(NOWHERE)) return "it needs that of this EC2 instance: set backup.instance_role";
+  // The errors of parsers quote the answer, which may contain keys.
+  if (/JSON|Deserialization/.test(said)) return "the answer is malformed";
+  return said.replace(/\s+/g, " ").slice(0, 300);
 }
 
 /** Replaces `node:https`, so that certificates and proxies are treated as for the store itself. */
-async function send(request: SdkRequest, web: RoleRoute["web"]): Promise<{ response: object }> {
+async function send(request: SdkRequest, web: RoleRequest["web"]): Promise<{ response: object }> {
   const { method, protocol, hostname, port, path, query, headers, body } = request;
   const url = new URL(`${protocol}//${hostname}:${port ?? ""}${path}`);
   url.search = new URLSearchParams(query).toString();
-  const answer = await web(url.href, { method, headers, redirect: "manual", ...body && { body } });
+  const init = { method, headers, signal: AbortSignal.timeout(TIMEOUT_MS), ...body && { body } };
+  const answer = await web(url.href, { ...init, redirect: "manual" });
   return {
     response: {
       statusCode: answer.status,

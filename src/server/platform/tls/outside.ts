@@ -1,7 +1,7 @@
 /** Access to backup stores on the internet: trusted authorities, and the variables of AWS. */
 
 import { cleanVariables, err, type FetchRoleKeys, ok, type Result } from "../../../base/mod.ts";
-import { fetchRoleKeys } from "./aws_roles.ts";
+import { awsChain } from "./aws_roles.ts";
 import { certificatesIn, certificatesOnly } from "./tls_credentials.ts";
 import { nodeTls } from "../built_ins.ts";
 
@@ -27,7 +27,7 @@ export function s3FetchAndEnvironment(): S3FetchAndEnvironment {
   let last: { readonly authorities: string; readonly web: WebFetch } | undefined;
   return {
     variables,
-    fetchRoleKeys,
+    fetchRoleKeys: awsChain(variables),
     home: env["HOME"] || env["USERPROFILE"] || undefined,
     web: async (url, init) =>
       await (standard ??= trusting([...nodeTls().rootCertificates]))(url, init),

@@ -4,7 +4,6 @@ import { type Clock, type Disk, type Hash, TimeLimitedFiles } from "../../../bas
 import type { BackupLocation } from "../../../model/mod.ts";
 import { DirectoryStore } from "./directory_store.ts";
 import { s3Access } from "./s3_access.ts";
-import { RoleKeyCache } from "./s3_role_keys.ts";
 import type { S3Environment, S3Settings } from "./s3_sources.ts";
 import { S3Store } from "./s3_store.ts";
 import type { BackupStore } from "../store.ts";
@@ -25,12 +24,7 @@ export function openStore(
 ): BackupStore {
   if (location.kind === "path") return new DirectoryStore(ports, location.path, { mayReadPipes });
   const { bucket, key: prefix } = location;
-  const sources = {
-    settings,
-    outside,
-    files: new TimeLimitedFiles(ports),
-    roleKeys: new RoleKeyCache(ports.clock),
-  };
+  const sources = { settings, outside, files: new TimeLimitedFiles(ports) };
   const { clock, hash } = ports;
   return new S3Store({
     bucket,

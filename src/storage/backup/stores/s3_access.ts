@@ -25,8 +25,8 @@ import {
 import { StoreError } from "../store.ts";
 
 export type S3ConnectionConfig = BucketUrlOptions & {
-  /** May ask the service of a role. `refusedId` names a key that the store has refused. */
-  readonly credentials: (refusedId?: string) => Promise<Credentials>;
+  /** May ask the service of a role. `isRefused` says that the store has refused the last keys. */
+  readonly credentials: (isRefused?: boolean) => Promise<Credentials>;
   readonly web: WebFetch;
 };
 
@@ -84,7 +84,7 @@ async function resolveS3ConnectionConfig(
     endpoint,
     addressing: settings.addressing ??
       addressingOf(first(["AWS_S3_ADDRESSING_STYLE"], "s3.addressing_style")),
-    credentials: (refusedId) => credentials.get(route, refusedId),
+    credentials: (isRefused = false) => credentials.get({ ...route, isRefused }),
   };
 }
 

@@ -145,7 +145,7 @@ export class S3Client {
   /** Reads the credentials again, since they may expire during an upload. True if they changed. */
   async #renewCredentials(before: Credentials, signal: AbortSignal): Promise<boolean> {
     this.#credentials = (await unlessAborted(this.#options.access(true), signal)).credentials;
-    const now = await unlessAborted(this.#credentials(before.accessKeyId), signal);
+    const now = await unlessAborted(this.#credentials(true), signal);
     return now.accessKeyId !== before.accessKeyId ||
       now.secretAccessKey.reveal() !== before.secretAccessKey.reveal() ||
       now.sessionToken?.reveal() !== before.sessionToken?.reveal();

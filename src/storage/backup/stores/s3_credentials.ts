@@ -1,12 +1,11 @@
 /**
- * Chooses the credentials for an S3 store: fixed keys if there are any, and else a role. Fixed keys
- * are not left to AWS's providers, which prefer `AWS_PROFILE` to keys in variables, and read files
- * without a time limit.
+ * Chooses the credentials for an S3 store: fixed keys if there are any, and else the role that AWS's
+ * chain finds. CONTRIBUTING.md says why fixed keys are not left to that chain.
  */
 
-import { printableText, type RoleKeys, type RoleRoute, Secret } from "../../../base/mod.ts";
-import { findRole } from "./s3_roles.ts";
+import { printableText, type RoleKeys, type RoleRequest, Secret } from "../../../base/mod.ts";
 import {
+  configOf,
   credentialsFile,
   expanded,
   inHome,
@@ -25,13 +24,14 @@ export type Credentials = {
 };
 
 type Found = {
-  /** The present keys. `refusedId` names a key that the store has refused. */
-  get(route: RoleRoute, refusedId?: string): Promise<Credentials>;
+  get(request: Omit<RoleRequest, "usesInstanceRole">): Promise<Credentials>;
   /** The profile in the file of credentials, if that was read. It may have other values too. */
   readonly profile?: Profile | undefined;
 };
 
 const KEY_NAMES = ["aws_access_key_id", "aws_secret_access_key"];
+const ROLE_SETTINGS = ["role_arn", "sso_session", "sso_start_url"];
+const CONTAINER_URL = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
 const NONE = "there are no credentials for the object storage: set AWS_ACCESS_KEY_ID and " +
   "AWS_SECRET_ACCESS_KEY, write them into ~/.aws/credentials, name a file with " +
   "backup.credentials (for a restore: KEVA_BACKUP_CREDENTIALS), " +
@@ -61,26 +61,68 @@ export async function credentialsOf(
   const shared = path === undefined ? path : await credentialsFile(sources, { path, isOptional });
   const stored = inFile(shared) ?? inFile(config);
   if (stored !== undefined) return fixed(stored, shared);
-  const role = await findRole(sources, shared);
+  const role = expectedRole(sources, [shared, await configOf(sources)].filter((one) => !!one));
   if (role === undefined) {
     const isMeant = variables["AWS_PROFILE"] ?? named ?? shared?.values.size;
     refuse(shared !== undefined && isMeant ? lacksKeys(shared) : NONE);
   }
   return {
     profile: shared,
-    async get({ region, web }, refusedId) {
+    async get(request) {
       const { fetchRoleKeys = refuse(NONE) } = sources.outside;
-      const fetchKeys = async (signal: AbortSignal) =>
-        fetchRoleKeys(await role.request(), {
-          region,
-          web: (url, init) => web(url, { ...init, signal }),
+      const keys = await fetchRoleKeys({
+        ...request,
+        usesInstanceRole: !!settings.usesInstanceRole,
+      })
+        .catch(({ message }) => {
+          const failure = printableText(`cannot get credentials for ${role} (${message})`);
+          refuse(`${failure}: check the role and its service`);
         });
-      return checked(
-        await sources.roleKeys.keysOf({ name: role.name, fetchKeys }, refusedId),
-        role.name,
-      );
+      return checked(keys, role);
     },
   };
+}
+
+/**
+ * What messages call the role that AWS's chain will try first, if any. The chain itself cannot tell
+ * without sending requests, which `keva check-config` must not do.
+ */
+function expectedRole(
+  { settings, outside: { variables } }: S3ConfigSources,
+  profiles: readonly Profile[],
+): string | undefined {
+  const { AWS_PROFILE, AWS_ROLE_ARN, AWS_WEB_IDENTITY_TOKEN_FILE, [CONTAINER_URL]: url } =
+    variables;
+  // The chain would use `node:https`, whose check of certificates is unreliable in Deno.
+  if (url && URL.parse(url)?.protocol !== "http:") {
+    refuse(`${CONTAINER_URL} must be the http:// address of an agent on this machine`);
+  }
+  for (const profile of profiles) {
+    if (ROLE_SETTINGS.some((name) => profile.values.has(name))) return placeOf(profile);
+    // Keva gives up the permission to start programs.
+    if (profile.values.has("credential_process")) {
+      refuse(
+        `${placeOf(profile)} gets its credentials by credential_process, which Keva does not ` +
+          'support: set the variables that "aws configure export-credentials --format env" prints',
+      );
+    }
+  }
+  // A mistyped profile or a forgotten variable must not lead to another identity.
+  if (AWS_PROFILE && profiles.every(({ values }) => values.size === 0)) return undefined;
+  if (AWS_WEB_IDENTITY_TOKEN_FILE) {
+    if (AWS_ROLE_ARN) return printableText(`the role ${AWS_ROLE_ARN}`);
+    refuse("AWS_WEB_IDENTITY_TOKEN_FILE is set, but AWS_ROLE_ARN is not: set both");
+  }
+  if (url || variables["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"]) {
+    return "the role of this container";
+  }
+  if (!settings.usesInstanceRole) return undefined;
+  if ((variables["AWS_EC2_METADATA_DISABLED"] ?? "false") === "false") {
+    return "the role of this EC2 instance";
+  }
+  refuse(
+    "backup.instance_role is set, but AWS_EC2_METADATA_DISABLED forbids it: remove one of them",
+  );
 }
 
 function fixed(credentials: Credentials, profile?: Profile): Found {

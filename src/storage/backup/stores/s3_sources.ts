@@ -6,7 +6,7 @@ import {
   type FetchRoleKeys,
   printableText,
   type Result,
-  type RoleRoute,
+  type RoleRequest,
   type TimeLimitedFiles,
 } from "../../../base/mod.ts";
 import type { S3AddressingStyle } from "../../../model/mod.ts";
@@ -15,7 +15,6 @@ import {
   parseAwsCredentialsProfile,
   type ProfileValues,
 } from "./s3_profile.ts";
-import type { RoleKeyCache } from "./s3_role_keys.ts";
 import { StoreError } from "../store.ts";
 
 export type S3Settings = {
@@ -28,7 +27,7 @@ export type S3Settings = {
   readonly usesInstanceRole?: boolean | undefined;
 };
 
-export type WebFetch = RoleRoute["web"];
+export type WebFetch = RoleRequest["web"];
 
 /** What the process provides for reaching an S3 store: HTTP, environment variables and home. */
 export type S3Environment = {
@@ -48,7 +47,6 @@ export type S3ConfigSources = {
   readonly settings: S3Settings;
   readonly outside: S3Environment;
   readonly files: TimeLimitedFiles;
-  readonly roleKeys: RoleKeyCache;
 };
 
 export type Profile = {
@@ -64,10 +62,8 @@ export function placeOf({ path, name }: Profile): string {
   return printableText(`the profile ${name} of ${path}`);
 }
 
-export async function configOf(
-  sources: S3ConfigSources,
-  name = profileName(sources),
-): Promise<Profile | undefined> {
+export async function configOf(sources: S3ConfigSources): Promise<Profile | undefined> {
+  const name = profileName(sources);
   const named = sources.outside.variables["AWS_CONFIG_FILE"];
   const path = named === undefined ? inHome(sources, "config") : expanded(sources, named);
   if (path === undefined) return undefined;
@@ -82,8 +78,9 @@ export function refuse(reason: string): never {
 
 export async function credentialsFile(
   sources: S3ConfigSources,
-  { name = profileName(sources), ...file }: Omit<File, "what"> & { readonly name?: string },
+  file: Omit<File, "what">,
 ): Promise<Profile> {
+  const name = profileName(sources);
   const what = `the credentials for the object storage in ${file.path}`;
   const values = parseAwsCredentialsProfile(await readText(sources, { ...file, what }), name);
   return { path: file.path, name, values };

@@ -120,11 +120,6 @@ dynamodb =
   endpoint_url = http://wrong.test
 s3 =
   endpoint_url = http://local.test
-[profile role]
-role_arn = arn:aws:iam::1:role/r
-source_profile = machine
-[profile machine]
-credential_source = Ec2InstanceMetadata
 [profile program]
 credential_process = vault
 `,
@@ -168,7 +163,6 @@ Deno.test("a wrong variable or profile is named before any request, without secr
     [{ ...KEYS, AWS_ACCESS_KEY_ID: "“a”" }, /other than ASCII: check AWS_ACCESS_KEY_ID/],
     [{ ...KEYS, AWS_SESSION_TOKEN: "hidden\nb" }, /other than ASCII/],
     [{ AWS_PROFILE: "wrok" }, /^\/home\/.aws\/credentials has no .* under \[wrok\]$/],
-    [{ AWS_PROFILE: "role" }, /profile machine of .* set backup.instance_role$/],
     [{ AWS_PROFILE: "program" }, /gets its credentials by credential_process, which/],
     [{ AWS_PROFILE: "wrok", ...POD }, /under \[wrok\]$/],
   ];
@@ -216,22 +210,17 @@ Deno.test("a home directory that hangs fails the request, and only if it is need
 });
 
 Deno.test("fixed keys come before roles, and the role of the machine needs its setting", async () => {
-  const fetchRoleKeys: FetchRoleKeys = ({ kind }) =>
-    Promise.resolve({ accessKeyId: kind, secretAccessKey: "s" });
-  const disk = diskWith({ "/token": "t", "/config": "[default]\nrole_arn = r" });
+  const fetchRoleKeys: FetchRoleKeys = ({ usesInstanceRole }) =>
+    Promise.resolve({ accessKeyId: usesInstanceRole ? "any" : "named", secretAccessKey: "s" });
+  const disk = diskWith({ "/config": "[default]\nrole_arn = r" });
   const idOf = async (variables: Record<string, string>, usesInstanceRole = true) =>
     (await asked({ disk, variables, settings: { usesInstanceRole }, fetchRoleKeys })).split(" ")[1];
-  const sources = {
-    instance: {},
-    container: { AWS_CONTAINER_CREDENTIALS_FULL_URI: "http://agent.test" },
-    webIdentity: POD,
-    profile: { AWS_CONFIG_FILE: "/config" },
-    "in-variable": KEYS,
-  };
-  const all = {};
-  for (const [id, more] of Object.entries(sources)) {
-    assert.equal(await idOf(Object.assign(all, more)), id);
+  const container = { AWS_CONTAINER_CREDENTIALS_FULL_URI: "http://agent.test" };
+  for (const role of [container, POD, { AWS_CONFIG_FILE: "/config" }]) {
+    assert.equal(await idOf(role, false), "named");
+    assert.equal(await idOf({ ...role, ...KEYS }), "in-variable");
   }
+  assert.equal(await idOf({}), "any");
   await assert.rejects(idOf({}, false), /no credentials.*backup.instance_role/);
   await assert.rejects(idOf({ AWS_EC2_METADATA_DISABLED: "true" }), /forbids it/);
   await assert.rejects(idOf({ AWS_WEB_IDENTITY_TOKEN_FILE: "/token" }), /AWS_ROLE_ARN is not/);
@@ -241,45 +230,20 @@ Deno.test("fixed keys come before roles, and the role of the machine needs its s
   );
 });
 
-Deno.test("the keys of a role are shared, renewed with the newest token, and outlast an outage", async () => {
-  const [objects, clock, disk] = [
-    new ObjectStore("shop"),
-    new VirtualClock(),
-    diskWith({ "/token": "first\n" }),
-  ];
-  const tokens: string[] = [];
-  let hangs = false;
-  const fetchRoleKeys: FetchRoleKeys = (request) => {
-    tokens.push(request.kind === "webIdentity" ? request.token : "");
-    const { id: accessKeyId, secret: secretAccessKey } = objects.credentials;
-    return new Promise((resolve) =>
-      hangs || resolve({ accessKeyId, secretAccessKey, expiresAtMs: clock.wallTime() + 3_600_000 })
-    );
+Deno.test("a check asks for no keys of a role, and refused ones are renewed", async () => {
+  const objects = new ObjectStore("shop");
+  let held: typeof objects.credentials | undefined;
+  const fetchRoleKeys: FetchRoleKeys = ({ isRefused }) => {
+    if (held === undefined || isRefused) held = objects.credentials;
+    return Promise.resolve({ accessKeyId: held.id, secretAccessKey: held.secret });
   };
-  const store = bucket(objects, {
-    disk,
-    clock,
-    fetchRoleKeys,
-    variables: { ...POD, AWS_ENDPOINT_URL: ENDPOINT },
-  });
+  const variables = { ...POD, AWS_ENDPOINT_URL: ENDPOINT };
+  const store = bucket(objects, { fetchRoleKeys, variables });
   await store.check();
-  assert.equal(tokens.length, 0);
-  await Promise.all([store.list(), store.folder("changes").list()]);
-  diskWith({ "/token": "second" }, disk);
+  assert.equal(held, undefined);
   objects.fault = ({ url }) =>
     void (url.includes("partNumber=2") && (objects.credentials = { id: "next", secret: "s" }));
   await store.write("f", content(6 * MIB));
-  assert.deepEqual(tokens, ["first", "second"]);
-
-  hangs = true;
-  await clock.advance(2_000_000);
-  assert.deepEqual([await store.list(), tokens.length], [["f"], 3]);
-  await clock.advance(2_000_000);
-  assert.match(
-    (await timed(clock, store.list())).error ?? "",
-    /for the role arn:r \(no answer within/,
-  );
-  hangs = false;
   assert.deepEqual(await store.list(), ["f"]);
 });
 
