@@ -1,61 +1,39 @@
-/**
- * Reads text files that people have edited: in UTF-8 or UTF-16, with or without a byte order mark,
- * and with the line ends of any system.
- */
+/** Reads text that people have saved: UTF-8, or UTF-16 with a byte order mark. */
 
-import { fromUtf8 } from "./bytes.ts";
+import { getBOMEncoding } from "@exodus/bytes/encoding-lite.js";
 import { err, ok, type Result } from "./result.ts";
 
-const BYTE_ORDER_MARK = "\ufeff";
-const LINE_FEED = 0x0a;
+/** It would pass as UTF-8. Other zero bytes are allowed, because a `.env` export may have them. */
+const UNMARKED_UTF16 = /^.?\0|\0\n\0/s;
 
 /** Decodes a text file, drops its byte order mark, and turns all line ends into `\n`. */
 export function decodeTextFile(bytes: Uint8Array): Result<string, string> {
-  const text = decoded(bytes);
-  if (!text.ok) return text;
-  const { value } = text;
-  const unmarked = value.startsWith(BYTE_ORDER_MARK) ? value.slice(1) : value;
-  return ok(unmarked.replace(/\r\n?/g, "\n"));
+  const text = decodePart(decoderFor(bytes), bytes, { line: 1, isLast: true });
+  return text.ok ? ok(text.value.replace(/\r\n?/g, "\n")) : text;
 }
 
-function decoded(bytes: Uint8Array): Result<string, string> {
-  const utf16 = utf16Decoder(bytes);
-  if (utf16 === null) {
-    const text = fromUtf8(bytes);
-    return text.ok
-      ? text
-      : err(`line ${firstWrongLine(bytes)} is not UTF-8 text; save it as UTF-8`);
-  }
+/** `beginning` must have the first three bytes of the text. */
+export function decoderFor(beginning: Uint8Array): TextDecoder {
+  return new TextDecoder(getBOMEncoding(beginning) ?? "utf-8", { fatal: true });
+}
+
+/** Decodes the next bytes of a text, which begin in `line`. */
+export function decodePart(
+  decoder: TextDecoder,
+  bytes: Uint8Array,
+  { line, isLast }: { readonly line: number; readonly isLast: boolean },
+): Result<string, string> {
+  const refuse = (before: string, reason: string) =>
+    err(`line ${line + before.split("\n").length - 1} ${reason}; save it as UTF-8`);
   try {
-    return ok(utf16.decode(bytes));
+    const text = decoder.decode(bytes, { stream: !isLast });
+    const zero = text.search(UNMARKED_UTF16);
+    if (zero === -1) return ok(text);
+    return refuse(text.slice(0, zero), "has a zero byte, as in UTF-16 without a byte order mark");
   } catch {
-    return err("it looks like UTF-16, but is damaged; save it as UTF-8");
+    const text = new TextDecoder(decoder.encoding).decode(bytes, { stream: !isLast });
+    // A later part may begin inside of a character, which is not the fault.
+    const fault = text.search(line === 1 ? /\ufffd/ : /[^\ufffd]\ufffd/);
+    return refuse(text.slice(0, fault + 1), `is not ${decoder.encoding.toUpperCase()} text`);
   }
-}
-
-/**
- * Returns a decoder if a text's first two bytes show UTF-16 (a byte order mark, or a zero byte next
- * to an ASCII character), or else null. The decoder throws on damaged text.
- */
-export function utf16Decoder([first, second]: Uint8Array): TextDecoder | null {
-  if (first === undefined || second === undefined) return null;
-  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) {
-    return new TextDecoder("utf-16le", { fatal: true });
-  }
-  if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0)) {
-    return new TextDecoder("utf-16be", { fatal: true });
-  }
-  return null;
-}
-
-/** Returns the number of the first line that is not valid UTF-8. */
-function firstWrongLine(bytes: Uint8Array): number {
-  let line = 1;
-  for (let from = 0; from < bytes.length; line++) {
-    const end = bytes.indexOf(LINE_FEED, from);
-    const to = end === -1 ? bytes.length : end + 1;
-    if (!fromUtf8(bytes.subarray(from, to)).ok) return line;
-    from = to;
-  }
-  return line;
 }

@@ -75,11 +75,14 @@ Deno.test("decodeTextFile() takes what programs of any system write, and names w
   assert.deepEqual(decodeTextFile(new Uint8Array(0)), { ok: true, value: "" });
   assert.deepEqual(decodeTextFile(utf8("a\r\nb\rc\n")), { ok: true, value: "a\nb\nc\n" });
   assert.deepEqual(decodeTextFile(utf16("\ufeffä = 1\r\n")), { ok: true, value: "ä = 1\n" });
-  assert.deepEqual(decodeTextFile(utf16("a = 1")), { ok: true, value: "a = 1" });
+  assert.deepEqual(decodeTextFile(utf16("a = 1")), {
+    ok: false,
+    error: "line 1 has a zero byte, as in UTF-16 without a byte order mark; save it as UTF-8",
+  });
   assert.deepEqual(decodeTextFile(utf16("1 = a\ufeff").reverse()), { ok: true, value: "a = 1" });
   assert.deepEqual(decodeTextFile(utf16("\ufeffa").subarray(0, 3)), {
     ok: false,
-    error: "it looks like UTF-16, but is damaged; save it as UTF-8",
+    error: "line 1 is not UTF-16LE text; save it as UTF-8",
   });
   assert.deepEqual(decodeTextFile(Uint8Array.of(0x61, 0x0a, 0xfc, 0x0a)), {
     ok: false,

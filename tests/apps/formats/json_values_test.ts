@@ -39,7 +39,6 @@ Deno.test("jsonValues() reads values on one line or several, in any encoding", a
     "byte-order mark": `\ufeff${lines}\n`,
     "UTF-16 from PowerShell": utf16(`\ufeff${lines}\r\n`, true),
     "UTF-16, big-endian": utf16(`\ufeff${lines}\n`, false),
-    "UTF-16 without a mark": utf16(lines, true),
     pretty: ITEMS.map((item) => JSON.stringify(item, null, 2)).join("\n"),
     "pretty with tabs and CRLF": ITEMS.map((item) => JSON.stringify(item, null, "\t")).join("\n")
       .replaceAll("\n", "\r\n"),
@@ -64,7 +63,10 @@ Deno.test("jsonValues() reports the line and the reason of invalid JSON", async 
     ['{}\n{"a": "b\tc"}', /^line 2: .* in it as \\n and \\t$/],
     ['{"a": 1}}', /^line 1: .* unexpected "}"/],
     [Uint8Array.of(0x1f, 0x8b, 8, 0, 0), /^it is compressed; unpack it first, .*gunzip$/],
-    [utf16("\ufeff{}", true).subarray(0, 5), /^it looks like UTF-16, but is damaged/],
+    [utf16("\ufeff{}", true).subarray(0, 5), /^line 1 is not UTF-16LE text/],
+    [utf16("{}", true), /^line 1 has a zero byte, as in UTF-16 without a byte order mark/],
+    [Uint8Array.of(...utf8('1\n"aä"\n'), 0xe9, 10), /^line 3 is not UTF-8 text/],
+    [Uint8Array.of(...utf8("1\n22\n"), 0xe9, 10, 10), /^line 3 is not UTF-8 text/],
     [Uint8Array.of(10, 0x22, 0xe9, 0x22), /^line 2 is not UTF-8 text; save it as UTF-8$/],
   ];
   for (const [file, message] of cases) {
