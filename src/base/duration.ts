@@ -29,3 +29,12 @@ export function parseDuration(text: string): number | null {
   });
   return rest === "" && ms !== null ? Math.round(ms) : null;
 }
+
+/** Formats a duration for tables, as in "3 h", in the largest unit that gives at least 2. */
+export function shortDurationText(ms: number): string {
+  const seconds = Math.max(0, Math.round(ms / 1_000));
+  if (seconds < 120) return `${seconds} s`;
+  if (seconds < 2 * 3_600) return `${Math.floor(seconds / 60)} min`;
+  if (seconds < 2 * 86_400) return `${Math.floor(seconds / 3_600)} h`;
+  return `${Math.floor(seconds / 86_400)} days`;
+}

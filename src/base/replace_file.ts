@@ -1,6 +1,6 @@
 /** Replaces a small file atomically: a crash leaves either the old content or the new one. */
 
-import { type Disk, DiskError } from "./ports.ts";
+import { type Disk, DiskError, type Random } from "./ports.ts";
 
 /**
  * Writes and syncs `temporary` (mode 0600), and renames it to `path`. The caller syncs the
@@ -45,4 +45,9 @@ export async function replaceFileEvenIfFull(
     disk.remove(place.path);
     await replaceFile(disk, place, bytes);
   }
+}
+
+/** The name for a file that is not complete. It is random, so that it is no file of the user. */
+export function unfinishedPath(random: Random, path: string): string {
+  return `${path}.new-${random.bytes(4).toHex()}`;
 }

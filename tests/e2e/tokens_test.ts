@@ -73,7 +73,7 @@ clusterTest("tokens: creating and revoking one takes effect on all nodes immedia
   assert.equal(await statusOf(n1, operator), 401);
   assert.match(
     await asOperator(cluster, n2, ["token", "list"]),
-    /^ci +[0-9a-f]{12} +deploy +(new|\d+ min)/m,
+    /^ci +[0-9a-f]{12} +deploy +\d+ (s|min)/m,
   );
 
   await asOperator(cluster, n2, ["token", "revoke", "ci"]);

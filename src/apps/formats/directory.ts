@@ -9,11 +9,11 @@ import {
   limits,
   readOrFail,
   shellPath,
+  unfinishedPath,
   utf8,
 } from "../../base/mod.ts";
 import { jsonOfStored } from "../../model/mod.ts";
 import { cannotExport, type Entry, TEXT_TYPE } from "./entry.ts";
-import { unfinishedPath } from "./output.ts";
 import type { App } from "../common/mod.ts";
 
 /** Names in the usual file systems have at most this many bytes. */
@@ -102,7 +102,7 @@ export async function writeDirectory(
     );
   }
   const target = existing?.path ?? given.replace(/\/+$/, "");
-  const unfinished = unfinishedPath(app, target);
+  const unfinished = unfinishedPath(app.ports.random, target);
   try {
     for (const folder of ["", ...folders]) disk.makeDirectory(`${unfinished}/${folder}`);
     for (const { name, value } of entries) {

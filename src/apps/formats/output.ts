@@ -7,6 +7,7 @@ import {
   latin1Text,
   printableText,
   shellPath,
+  unfinishedPath,
   usageError,
   utf8,
 } from "../../base/mod.ts";
@@ -18,11 +19,6 @@ export interface ExportWriter {
   restart(): boolean;
   finish(): Promise<void>;
   abandon(): void;
-}
-
-/** The name for an export that is not complete. It is random, so that it is no file of the user. */
-export function unfinishedPath({ ports: { random } }: App, path: string): string {
-  return `${path}.new-${random.bytes(4).toHex()}`;
 }
 
 const ITEMS_OR_NOTHING = /^(\{"key(64)?":|$)/;
@@ -44,7 +40,7 @@ class FileOutput implements ExportWriter {
     this.#isFormatDefault = isFormatDefault;
     this.#app = app;
     this.#path = disk.followLinks?.(path) ?? path;
-    this.#unfinished = unfinishedPath(app, this.#path);
+    this.#unfinished = unfinishedPath(app.ports.random, this.#path);
     this.#file = disk.open(this.#unfinished, "create");
   }
 

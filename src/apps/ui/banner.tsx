@@ -1,8 +1,8 @@
 /** Says that the page's node serves no current data, and what the visitor can do. */
 
 import type { VNode } from "preact";
+import { shortDurationText } from "../../base/mod.ts";
 import { type ClusterStatus, parseEndpoint, urlOf } from "../../client/mod.ts";
-import { durationText } from "./common/format.ts";
 import { StatusIcon } from "./common/parts.tsx";
 import type { NodeProblem } from "./contact.ts";
 
@@ -28,7 +28,8 @@ export function Banner({ problem, status, isProxied, isStale, onStale }: Props):
           <p>
             {/* The age is outside of the alert, which would be read aloud every second. */}
             <strong role="alert">{title}.</strong> {detail}{" "}
-            {ageMs !== undefined && `It last served current data ${durationText(ageMs)} ago.`}{" "}
+            {ageMs !== undefined && `It last served current data ${shortDurationText(ageMs)} ago.`}
+            {" "}
             {isStale && <strong>These are stale reads from its memory.</strong>}
             {isProxied && !isAnswering && "Check that keva ui still runs."}
           </p>

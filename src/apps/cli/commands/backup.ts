@@ -12,7 +12,13 @@ import {
   type Recipients,
   storedName,
 } from "../../../storage/backup/mod.ts";
-import { OutputError, printableText, unlessAborted, usageError } from "../../../base/mod.ts";
+import {
+  bytesText,
+  OutputError,
+  printableText,
+  unlessAborted,
+  usageError,
+} from "../../../base/mod.ts";
 import type { BackupStream, KevaClient } from "../../../client/mod.ts";
 import type { Context } from "../context.ts";
 import {
@@ -34,7 +40,7 @@ import {
 import { printNotice } from "../io/messages.ts";
 import { verifyCommand } from "./backup_verify.ts";
 import { connect } from "../connect/connect.ts";
-import { ProgressCounter, sizeText } from "../io/counter.ts";
+import { ProgressCounter } from "../io/counter.ts";
 import { itemCountText } from "../../common/mod.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { type ExportedItem, formatItem } from "../../formats/mod.ts";
@@ -225,7 +231,7 @@ async function save(context: Context, keva: KevaClient, { target, ...how }: Targ
   const time = utcTime(atMs);
   const path = printableText(pathInStore(store, name));
   context.stdout.write(
-    `Wrote ${path} (${content}, ${sizeText(saved.sizeBytes)}).\n` +
+    `Wrote ${path} (${content}, ${bytesText(saved.sizeBytes)}).\n` +
       `It is as of revision ${revision} and contains all writes acknowledged before ${time} UTC.\n` +
       `The file was read back and ${checked}.\n`,
   );

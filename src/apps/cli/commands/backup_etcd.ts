@@ -9,7 +9,7 @@ import {
   pathInStore,
   storedName,
 } from "../../../storage/backup/mod.ts";
-import { hex, limits, printableText, unlessAborted, utf8 } from "../../../base/mod.ts";
+import { bytesText, hex, limits, printableText, unlessAborted, utf8 } from "../../../base/mod.ts";
 import { type ImportedUsers, importUsers } from "../../../api/service/mod.ts";
 import type { Context } from "../context.ts";
 import {
@@ -23,7 +23,7 @@ import {
 } from "../../backups/mod.ts";
 import { ageRecipientOption, clearTextOption } from "../io/backup_options.ts";
 import { connectEtcd, etcdCommand } from "../connect/etcd.ts";
-import { ProgressCounter, sizeText } from "../io/counter.ts";
+import { ProgressCounter } from "../io/counter.ts";
 import { itemCountText } from "../../common/mod.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { warn } from "../io/messages.ts";
@@ -110,7 +110,7 @@ async function save(context: Context, etcd: EtcdClient, place: Destination): Pro
     .finally(() => counter.clear());
   const path = printableText(pathInStore(place.store, name));
   const leases = reader.leaseCount === 1 ? "1 lease" : `${reader.leaseCount} leases`;
-  const content = `${itemCountText(size)}, ${leases}, ${sizeText(sizeBytes)}`;
+  const content = `${itemCountText(size)}, ${leases}, ${bytesText(sizeBytes)}`;
   context.stdout.write(
     `Wrote ${path} (${content}), as of etcd's revision ${revision}.\n` +
       `The file was read back and checked. Give it to "keva init --from", or to "keva restore" on each node.\n`,

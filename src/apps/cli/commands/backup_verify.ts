@@ -8,7 +8,7 @@ import {
   splitLocation,
   type Verification,
 } from "../../../storage/backup/mod.ts";
-import { CommandError, printableText } from "../../../base/mod.ts";
+import { bytesText, CommandError, printableText } from "../../../base/mod.ts";
 import { timeText } from "../../../model/mod.ts";
 import {
   backupDisplayName,
@@ -25,7 +25,6 @@ import {
 import { ageIdentityOption, clusterIdOption } from "../io/backup_options.ts";
 import { backupAppOf, openBackupStore } from "../connect/backup_app.ts";
 import type { Context } from "../context.ts";
-import { sizeText } from "../io/counter.ts";
 import { itemCountText } from "../../common/mod.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { warn } from "../io/messages.ts";
@@ -72,7 +71,7 @@ export function verifyCommand(context: Context) {
 }
 
 function contentOf({ size: count, sizeBytes, head, digest }: CheckedBackup): string {
-  const [items, size] = [itemCountText(count), sizeText(sizeBytes)];
+  const [items, size] = [itemCountText(count), bytesText(sizeBytes)];
   return `${items} as of revision ${head.ref.position.index}, ${size}, digest ${digest}`;
 }
 

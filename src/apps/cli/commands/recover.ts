@@ -12,6 +12,7 @@ import {
   storedRecipients,
 } from "../../../storage/backup/mod.ts";
 import {
+  bytesText,
   catchCommandError,
   CommandError,
   listText,
@@ -42,7 +43,6 @@ import {
 import { ageRecipientOption, clearTextOption } from "../io/backup_options.ts";
 import { nodeInDirectory, onlyLocalDirectory } from "../connect/local_nodes.ts";
 import { askClusterName } from "../io/cluster_name.ts";
-import { sizeText } from "../io/counter.ts";
 import { itemCountText } from "../../common/mod.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { warn } from "../io/messages.ts";
@@ -303,7 +303,7 @@ async function toFile(
     check: checkBackup,
   });
   const path = printableText(pathInStore(place.store, place.name));
-  context.stdout.write(`Wrote ${path} (${itemCountText(size)}, ${sizeText(sizeBytes)}).\n`);
+  context.stdout.write(`Wrote ${path} (${itemCountText(size)}, ${bytesText(sizeBytes)}).\n`);
 }
 
 type SingleNode = {

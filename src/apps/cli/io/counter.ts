@@ -1,5 +1,6 @@
 /** Shows the progress of a long command in one line on standard error, if that is a terminal. */
 
+import { bytesText } from "../../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { itemCountText, type Progress } from "../../common/mod.ts";
 
@@ -68,19 +69,11 @@ export class ProgressCounter implements Progress {
     const amounts = [
       files && `${files.count} of ${files.total} files`,
       items > 0 && `${itemCountText(items)}${of}`,
-      (bytes > 0 || items === 0) && megabytes(bytes),
+      (bytes > 0 || items === 0) && bytesText(bytes),
     ];
     const count = `${this.#verb} ${amounts.filter(Boolean).join(", ")}`;
     if (this.#bytesTotal === undefined) return count;
     const percent = Math.floor(100 * Math.min(1, bytes / Math.max(1, this.#bytesTotal)));
-    return `${count} of ${megabytes(this.#bytesTotal)} (${percent} %)`;
+    return `${count} of ${bytesText(this.#bytesTotal)} (${percent} %)`;
   }
-}
-
-export function sizeText(bytes: number): string {
-  return bytes < 1e6 ? `${Math.ceil(bytes / 1e3)} kB` : megabytes(bytes);
-}
-
-function megabytes(bytes: number): string {
-  return `${(bytes / 1e6).toFixed(1)} MB`;
 }

@@ -4,9 +4,9 @@ import { Option } from "@commander-js/extra-typings";
 import {
   CommandError,
   DiskError,
-  hex,
   ignoreDiskError,
   replaceFile,
+  unfinishedPath,
   usageError,
   utf8,
 } from "../../../base/mod.ts";
@@ -57,7 +57,7 @@ export async function printOrSave(
   const { disk } = context.ports;
   let consequence = "nothing was changed";
   try {
-    const probe = unfinishedPath(context, path);
+    const probe = unfinishedPath(context.ports.random, path);
     disk.open(probe, "create").close();
     disk.remove(probe);
     const text = await make();
@@ -92,7 +92,7 @@ export async function writePrivateFile(
   { path, text, prepare }: { path: string; text: string; prepare?: (temporary: string) => void },
 ): Promise<void> {
   const { disk } = context.ports;
-  const temporary = unfinishedPath(context, path);
+  const temporary = unfinishedPath(context.ports.random, path);
   try {
     await replaceFile(disk, { path, temporary, prepare }, utf8(text));
   } catch (error) {
@@ -105,10 +105,6 @@ export async function writePrivateFile(
     // The error is ignored: the file is in place, and not every system can sync a directory.
     if (!(error instanceof DiskError)) throw error;
   }
-}
-
-function unfinishedPath({ ports: { random } }: Context, path: string): string {
-  return `${path}.${hex(random.bytes(4))}.new`;
 }
 
 function isDirectory({ ports: { disk } }: Context, path: string): boolean {

@@ -1,6 +1,6 @@
 /** Numbers and times as short text. */
 
-import { printableText } from "../../../base/mod.ts";
+import { printableText, shortDurationText } from "../../../base/mod.ts";
 import type { PastChange } from "../../../client/mod.ts";
 import type { HistoryReach } from "../../../model/diagnosis/mod.ts";
 
@@ -40,14 +40,6 @@ export function roundedText(value: number): string {
   return ROUNDED.format(value);
 }
 
-export function durationText(ms: number): string {
-  const seconds = Math.max(0, Math.round(ms / 1_000));
-  if (seconds < 120) return `${seconds} s`;
-  if (seconds < 2 * 3_600) return `${Math.floor(seconds / 60)} min`;
-  if (seconds < 2 * 86_400) return `${Math.floor(seconds / 3_600)} h`;
-  return `${countText(Math.floor(seconds / 86_400))} days`;
-}
-
 /** How far back a history reaches. */
 export function reachText(reach: HistoryReach | undefined): string | undefined {
   if (reach === undefined) return undefined;
@@ -55,7 +47,7 @@ export function reachText(reach: HistoryReach | undefined): string | undefined {
   if (oldestRevision === 0 && !isFetching) return "from the start";
   const text = ageMs === undefined
     ? `from revision ${oldestRevision}`
-    : `last ${durationText(ageMs)}`;
+    : `last ${shortDurationText(ageMs)}`;
   return isFetching ? `${text}, fetching` : text;
 }
 

@@ -2,8 +2,9 @@
 
 import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useRef } from "preact/hooks";
+import { shortDurationText } from "../../../base/mod.ts";
 import type { KevaError } from "../../../client/mod.ts";
-import { asSentence, durationText } from "./format.ts";
+import { asSentence } from "./format.ts";
 import type { PollResult } from "./poll.ts";
 
 export type Tone = "good" | "warning" | "bad" | "neutral";
@@ -70,7 +71,7 @@ export function Card(props: CardProps): VNode {
     <section class={`card ${name} ${isOld || isStale ? "old" : ""}`}>
       <header>
         <h2>{title}</h2>
-        {isOld && <Caution>Not current: {durationText(source.ageMs)} old</Caution>}
+        {isOld && <Caution>Not current: {shortDurationText(source.ageMs)} old</Caution>}
         {isStale && <Caution>Stale read</Caution>}
         {actions && <div class="actions">{actions}</div>}
       </header>

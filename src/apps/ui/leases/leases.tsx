@@ -2,9 +2,9 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { printedKey } from "../../../base/mod.ts";
+import { printedKey, shortDurationText } from "../../../base/mod.ts";
 import type { LeaseView } from "../../../client/mod.ts";
-import { countText, durationText, pluralText } from "../common/format.ts";
+import { countText, pluralText } from "../common/format.ts";
 import { keyText } from "../common/key_text.ts";
 import { Card, ErrorNotice, TableHead } from "../common/parts.tsx";
 import { usePoll } from "../common/poll.ts";
@@ -29,7 +29,9 @@ export function Leases(
     read: (signal) => readLeasePage(reader, { search: search.trim().toLowerCase(), page, signal }),
   });
   const { value, error } = found;
-  const age = found.isCurrent && <span class="quiet">Read {durationText(found.ageMs)} ago</span>;
+  const age = found.isCurrent && (
+    <span class="quiet">Read {shortDurationText(found.ageMs)} ago</span>
+  );
   const isPart = value !== undefined && (value.count > PAGE_LEASES || search !== "");
   return (
     <div class="leases">
@@ -108,7 +110,7 @@ function LeaseRow({ lease }: { readonly lease: LeaseView }): VNode {
     <tr>
       <th scope="row" class="key">{id}</th>
       <td data-name="Time left" class="wide">
-        {durationText(remainingMs)} of {durationText(ttlMs)}
+        {shortDurationText(remainingMs)} of {shortDurationText(ttlMs)}
       </td>
       <td data-name="Keys" class="wide">
         {keys.slice(0, KEYS_SHOWN).map((key) => (

@@ -1,9 +1,9 @@
 /** The table with one row of figures per node. */
 
 import type { ComponentChildren, VNode } from "preact";
-import { bytesText } from "../../../base/mod.ts";
+import { bytesText, shortDurationText } from "../../../base/mod.ts";
 import { historyReaches } from "../../../model/diagnosis/mod.ts";
-import { countText, durationText, reachText, roundedText } from "../common/format.ts";
+import { countText, reachText, roundedText } from "../common/format.ts";
 import { StatusIcon, TableHead } from "../common/parts.tsx";
 import type { DisplayedMember } from "./members.ts";
 
@@ -23,7 +23,7 @@ const COLUMNS: Readonly<Record<string, (member: DisplayedMember) => ComponentChi
   History: (member) => reachText(historyReaches([member])[0]),
   "Disk sync, p99": ({ status }) => shown(status?.fsyncP99Ms, (ms) => `${roundedText(ms)} ms`),
   Connections: ({ status }) => shown(status?.connections?.open, countText),
-  Uptime: ({ status }) => shown(status?.uptimeMs, durationText),
+  Uptime: ({ status }) => shown(status?.uptimeMs, shortDurationText),
 };
 
 export function NodeTable({ members }: { readonly members: readonly DisplayedMember[] }): VNode {

@@ -1,13 +1,14 @@
 /** The health of the cluster, as a headline and a few figures. */
 
 import type { VNode } from "preact";
+import { shortDurationText } from "../../../base/mod.ts";
 import {
   type BackupState,
   commonReach,
   type Diagnosis,
   historyReaches,
 } from "../../../model/diagnosis/mod.ts";
-import { countText, durationText, pluralText, reachText } from "../common/format.ts";
+import { countText, pluralText, reachText } from "../common/format.ts";
 import { DefinitionList, StatusIcon, type Tone } from "../common/parts.tsx";
 import type { PollResult } from "../common/poll.ts";
 import type { DisplayedMember } from "./members.ts";
@@ -47,7 +48,7 @@ export function Summary({ source, members, diagnosis }: Props): VNode {
 }
 
 function outdated(ageMs: number): Verdict {
-  const detail = `This is the cluster as it was ${durationText(ageMs)} ago.`;
+  const detail = `This is the cluster as it was ${shortDurationText(ageMs)} ago.`;
   return { tone: "warning", title: "Not current", detail };
 }
 
@@ -69,7 +70,7 @@ function backupText(backup: BackupState | undefined): string {
   if (backup.last === undefined) return "none yet";
   const lossMs = backup.continuous?.lossMs;
   if (lossMs !== undefined && !backup.isOverdue) {
-    return `continuous, ${lossMs < 1_000 ? "up to date" : `${durationText(lossMs)} behind`}`;
+    return `continuous, ${lossMs < 1_000 ? "up to date" : `${shortDurationText(lossMs)} behind`}`;
   }
-  return `${durationText(backup.last.ageMs)} ago${backup.isOverdue ? ", overdue" : ""}`;
+  return `${shortDurationText(backup.last.ageMs)} ago${backup.isOverdue ? ", overdue" : ""}`;
 }

@@ -46,7 +46,7 @@ Deno.test("a backup is named after cluster, revision and time, and has what expo
     assert.deepEqual(others, []);
     assert.match(name, /^keva-[0-9a-f]{8}-\d{16}-\d{8}T\d{6}Z\.snap$/);
     const revision = Number(name.split("-")[2]);
-    assert.match(saved.stdout, /^Wrote \/backup\/keva-\S+\.snap \(3 items, 30\d kB\)\.\n/);
+    assert.match(saved.stdout, /^Wrote \/backup\/keva-\S+\.snap \(3 items, 29\d KiB\)\.\n/);
     assert.match(saved.stdout, new RegExp(`as of revision ${revision} and .* before [\\d:]+ UTC`));
 
     const path = `/backup/${name}`;
@@ -231,7 +231,7 @@ Deno.test("nothing is left of a backup whose connection breaks, whose disk is fu
     const stderr = { ...given.context.stderr, isTerminal: true };
     const ports = { ...given.context.ports, disk };
     const ended = run({ ...given.context, stderr, ports });
-    await given.untilWritten("received 0.0 MB");
+    await given.untilWritten("received ");
     given.raise("SIGINT");
     assert.equal(await ended, 1);
     assert.match(given.stderr(), /keva: interrupted; nothing was written\n$/);

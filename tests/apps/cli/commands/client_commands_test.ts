@@ -303,9 +303,9 @@ Deno.test("token list shows names, ids, roles and age, but no secrets", async ()
   };
   assert.equal(
     (await listed([ci, web])).stdout,
-    "NAME  ID            ROLES  AGE  LEFT  RULES\n" +
-      "ci    0123456789ab  a,b    3 d     -      0\n" +
-      "web   ba9876543210  -      new     -      0\n",
+    "NAME  ID            ROLES  AGE     LEFT  RULES\n" +
+      "ci    0123456789ab  a,b    3 days     -      0\n" +
+      "web   ba9876543210  -      0 s        -      0\n",
   );
   const none = await listed([]);
   assert.equal(none.stdout, "There are no tokens.\n");

@@ -220,6 +220,6 @@ Deno.test("export and import show their progress on a terminal, and remove it at
     const given = world({ args: ["export"] });
     const { stderr } = given.context;
     await run({ ...given.context, fetch, stderr: { ...stderr, isTerminal: true } });
-    const counted = "\r\x1b[Kexported 1 item, 0.0 MB\r\x1b[Kexported 1 item as of revision";
-    assert.ok(given.stderr().startsWith(counted), given.stderr());
+    const counted = "\r\x1b[Kexported 1 item, N B\r\x1b[Kexported 1 item as of revision";
+    assert.ok(given.stderr().replace(/\d+ B/, "N B").startsWith(counted), given.stderr());
   }));

@@ -34,7 +34,7 @@ Deno.test("recover writes a backup of all data, and says what is known", () =>
     );
     assert.match(
       stdout,
-      /\nWrote \/r\.snap \(2 items, 30\d kB\)\.\n.*: keva restore \/r\.snap\nBefore the new cluster .*\n$/,
+      /\nWrote \/r\.snap \(2 items, 29\d KiB\)\.\n.*: keva restore \/r\.snap\nBefore the new cluster .*\n$/,
     );
     const printed = await on(cluster, ["backup", "print", "/r.snap"], { disk });
     assert.equal(printed.stdout, (await on(cluster, ["export"])).stdout);

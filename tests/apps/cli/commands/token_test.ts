@@ -178,7 +178,7 @@ laptopTest(
     await laptop.ok(["token", "revoke", "ci"]);
     await laptop.ok(create("60h"));
     await laptop.ok(["list", "--token-file", "ci"]);
-    assert.match(await laptop.ok(["token", "list"]), /LEFT +RULES\nann .* - +3\nci .* 2 d +3\n/);
+    assert.match(await laptop.ok(["token", "list"]), /LEFT +RULES\nann .* - +3\nci .* 2 days +3\n/);
 
     const invited = await laptop.keva([
       "token",

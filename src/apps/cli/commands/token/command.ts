@@ -6,6 +6,7 @@ import {
   lengthOf,
   limits,
   printableText,
+  shortDurationText,
   usageError,
   utf8,
 } from "../../../../base/mod.ts";
@@ -38,7 +39,7 @@ import {
 import { printSecret, secretOutputFileOption } from "../../io/secret_output.ts";
 import { reportCreation, reportRevocation, revokeOwnOption } from "../../io/access_change.ts";
 import { checkPrefixReach, rawPrefixOption } from "../../io/prefix_reach.ts";
-import { roughDuration, tokenListCommand } from "./list.ts";
+import { tokenListCommand } from "./list.ts";
 import { withCompletionKind } from "../../io/value_kind.ts";
 
 const CREATE_EPILOGUE = `
@@ -174,7 +175,7 @@ function inviteCommand(context: Context) {
         await warnOfRolesWithoutRules(context, client, options.role);
         // The invitation ends with its token at the latest.
         const validMs = Math.min(ttlMs, options.lifetime ?? ttlMs);
-        const within = `as ${name}, within ${roughDuration(validMs) ?? `${validMs / 1000} s`}`;
+        const within = `as ${name}, within ${shortDurationText(validMs)}`;
         context.stderr.write(
           options.out === undefined || options.out === "-"
             ? `Run this once ${within}:\n`

@@ -11,7 +11,7 @@ import {
   ruleText,
   UPGRADE_RULE,
 } from "../../../../model/access/mod.ts";
-import { CommandError, printableText } from "../../../../base/mod.ts";
+import { CommandError, printableText, shortDurationText } from "../../../../base/mod.ts";
 import {
   type KevaClient,
   KevaError,
@@ -38,8 +38,6 @@ type Row = Pick<TokenView, "name" | "id" | "roles"> & {
   readonly createdAtMs?: number;
   readonly endsAtMs?: number | undefined;
 };
-
-const UNITS = [["d", 86_400_000], ["h", 3_600_000], ["min", 60_000]] as const;
 
 export function tokenListCommand(context: Context) {
   return clientCommand("list")
@@ -115,10 +113,10 @@ type View = { readonly rules: readonly Rule[]; readonly nowMs: number };
 
 function credentialTable(rows: readonly Row[], { rules, nowMs }: View): string {
   const age = ({ createdAtMs }: Row) =>
-    createdAtMs === undefined ? "-" : roughDuration(nowMs - createdAtMs) ?? "new";
+    createdAtMs === undefined ? "-" : shortDurationText(nowMs - createdAtMs);
   const left = ({ endsAtMs }: Row) => {
     if (endsAtMs === undefined) return "-";
-    return endsAtMs <= nowMs ? "expired" : roughDuration(endsAtMs - nowMs) ?? "< 1 min";
+    return endsAtMs <= nowMs ? "expired" : shortDurationText(endsAtMs - nowMs);
   };
   const cells = rows.map((row) => [
     ...cellsOf(row, rules),
@@ -132,7 +130,7 @@ function credentialTable(rows: readonly Row[], { rules, nowMs }: View): string {
 function invitationTable(invitations: readonly OpenInvitation[], { rules, nowMs }: View): string {
   const rows = invitations.map((one) => [
     ...cellsOf(one, rules),
-    roughDuration(one.expiresMs - nowMs) ?? "< 1 min",
+    shortDurationText(one.expiresMs - nowMs),
     one.author ?? "-",
   ]);
   return table([["INVITED", "ID", "ROLES", "LEFT", "BY"], ...rows]);
@@ -154,10 +152,4 @@ function rulesOf(row: Row, rules: readonly Rule[]): Rule[] {
   return rules.filter((rule) =>
     isRuleAbout(rule, row.name) || (rule.kind === "permission" && subjects.has(rule.subject))
   );
-}
-
-/** Formats a duration roughly, as in "3 h". Undefined if it is less than a minute. */
-export function roughDuration(ms: number): string | undefined {
-  const unit = UNITS.find(([, unitMs]) => ms >= unitMs);
-  return unit && `${Math.floor(ms / unit[1])} ${unit[0]}`;
 }
