@@ -51,12 +51,14 @@ import { checked } from "./options.ts";
 import { JSON_TYPE } from "./encoding/values.ts";
 import * as known from "./options.ts";
 import type { Caller } from "./caller.ts";
+import { KevaError } from "./error.ts";
 
 const MEMBERS = "/v1/members";
 const USER_INVITATIONS = "/v1/tokens/invitations";
 const QUOTAS = "/v1/quotas";
 const AUTHORITY = "/v1/authority";
 const CERTIFICATES = "/v1/certificates";
+const UNSUPPORTED_VERSION = /^0\.[1-3]\./;
 
 export class Administration {
   readonly #caller: Caller;
@@ -76,8 +78,22 @@ export class Administration {
   }
 
   /** The state of all members, as known to the node that answers. */
-  status(options: CallOptions = {}): Promise<ClusterStatus> {
-    return this.#caller.json({ method: "GET", target: "/v1/cluster/status" }, options);
+  async status(options: CallOptions = {}): Promise<ClusterStatus> {
+    const request = { method: "GET", target: "/v1/cluster/status" } as const;
+    const cluster: ClusterStatus = await this.#caller.json(request, options);
+    // The status of such a node lacks fields, so it would be judged wrongly.
+    const old = cluster.members.find(({ status }) =>
+      UNSUPPORTED_VERSION.test(status?.version ?? "")
+    );
+    if (old === undefined) return cluster;
+    const message =
+      `${old.id} runs Keva ${old.status?.version}, but this client needs 0.4.0 or later`;
+    throw new KevaError({
+      code: "nodeTooOld",
+      effect: "none",
+      message,
+      next: "Upgrade the nodes first.",
+    });
   }
 
   /**
@@ -200,10 +216,8 @@ export class Administration {
     options: TokenOptions = {},
   ): Promise<NewToken> {
     options = checked(options, known.TOKEN);
-    const { prefixes = [], readOnly = false, quotaBytes, lifetimeMs } = options;
-    // `prefixes` and `readOnly` are sent only if set, because older nodes refuse unknown fields.
-    const access = (prefixes.length > 0 || readOnly) && { prefixes, readOnly };
-    const sent = jsonRequest({ name, roles, ...access, quotaBytes, lifetimeMs });
+    const { prefixes, readOnly, quotaBytes, lifetimeMs } = options;
+    const sent = jsonRequest({ name, roles, prefixes, readOnly, quotaBytes, lifetimeMs });
     const request = {
       method: "POST",
       target: "/v1/tokens",

@@ -33,7 +33,6 @@ import type {
   Bytes,
   CallOptions,
   DeleteAnswer,
-  Difference,
   DiffOptions,
   FolderListOptions,
   GetOptions,
@@ -63,6 +62,10 @@ import type {
   PastChange,
   PutAnswer,
   PutOptions,
+  ReadableDifference,
+  ReadableListEntry,
+  ReadableWatchEvent,
+  Readers,
   ReadyOptions,
   RegisterOptions,
   Registration,
@@ -73,9 +76,8 @@ import type {
   Transaction,
   TransactionAnswer,
   TransactionOptions,
-  UntypedReaders,
   UpdateOptions,
-  WatchEvent,
+  ValueReader,
   WatchOptions,
   WriteOptions,
 } from "./types.ts";
@@ -166,7 +168,7 @@ export class KevaClient extends Administration {
   }
 
   /** The item, or null if the key does not exist. Linearizable unless `consistency` is `stale`. */
-  async get(key: Bytes, options: GetOptions = {}): Promise<Item & UntypedReaders | null> {
+  async get(key: Bytes, options: GetOptions = {}): Promise<Item & ValueReader | null> {
     options = checked(options, known.GET);
     const target = withParameters(keyTarget(bytesOf(key)), queryParametersForRead(options));
     const request = { method: "GET", target, sendsTimeout: true } as const;
@@ -243,18 +245,17 @@ export class KevaClient extends Administration {
     return { revision: Number(revision), existed: existed === true };
   }
 
-  // Without the type parameter, a subclass that overrides `list` would need this overload too.
-  /** The items under a prefix, by default with their values. */
-  list<Prefix extends Bytes>(
-    prefix: Prefix,
-    options?: ListOptions,
-  ): AsyncGenerator<Listed & UntypedReaders, void, void>;
   /** The items and folders at one level, in the order of their keys. */
-  list(options: FolderListOptions): AsyncGenerator<ListEntry & UntypedReaders, void, void>;
-  /** Items in the order of their keys. They are read page by page, all at one revision. */
+  list(options: FolderListOptions): AsyncGenerator<ReadableListEntry, void, void>;
+  list(prefix: Bytes, options: FolderListOptions): AsyncGenerator<ReadableListEntry, void, void>;
+  /**
+   * Items in the order of their keys. They are read page by page, all at one revision. If the first
+   * argument is a prefix, they have their values by default.
+   */
   list(
-    options?: ListOptions,
-  ): AsyncGenerator<Listed & UntypedReaders, void, void>;
+    options?: ListOptions | Bytes,
+    more?: ListOptions,
+  ): AsyncGenerator<Listed & Readers, void, void>;
   list(
     given: Partial<FolderListOptions> | Bytes = {},
     more?: ListOptions,
@@ -284,12 +285,12 @@ export class KevaClient extends Administration {
   }
 
   /** The keys whose items differ between two moments, in order. */
-  diff(options: DiffOptions): AsyncGenerator<Difference, void, void> {
+  diff(options: DiffOptions): AsyncGenerator<ReadableDifference, void, void> {
     options = checked(withKeys(options, arguments[1]), known.DIFF);
     return diff(this.#historyRequests(options), options);
   }
 
-  /** Tells before a large write whether the history could keep it. It needs a node of 0.4.0. */
+  /** Tells before a large write whether the history could keep it. */
   async historyRoom(
     options: CallOptions & { readonly prefix?: Bytes | undefined } = {},
   ): Promise<HistoryRoom> {
@@ -338,11 +339,10 @@ export class KevaClient extends Administration {
    * ends when the caller leaves the loop or aborts the signal. It throws only if no node answers at
    * the start, or if a node refuses the watch.
    */
-  watch(options?: WatchOptions): AsyncGenerator<WatchEvent & UntypedReaders, void, void>;
   watch(
     given: WatchOptions | Bytes = {},
     more?: WatchOptions,
-  ): AsyncGenerator<WatchEvent & UntypedReaders, void, void> {
+  ): AsyncGenerator<ReadableWatchEvent, void, void> {
     if (arguments.length > 0 && arguments[0] === undefined) throw undefinedOption("prefix");
     const options = checked(withKeys(given as WatchOptions | string, more), known.WATCH);
     const { key, transactions = false } = options;
@@ -619,7 +619,7 @@ export class KevaClient extends Administration {
   async *#watchAfter(
     at: Moment,
     options: WatchOptions,
-  ): AsyncGenerator<WatchEvent & UntypedReaders, void, void> {
+  ): AsyncGenerator<ReadableWatchEvent, void, void> {
     const revision = options.after === undefined ? await this.revision({ ...options, at }) : 0;
     yield* this.watch({ ...options, from: revision + 1 });
   }

@@ -7,34 +7,9 @@ import { typeNameOf } from "./encoding/key_target.ts";
 import { requireOneOrigin } from "./transport/one_origin.ts";
 import { checked, CLIENT, READY } from "./options.ts";
 import { isEmptyVariable, variable } from "./runtime.ts";
-import type {
-  Bytes,
-  Folder,
-  FolderListOptions,
-  GetOptions,
-  Item,
-  KeyReader,
-  Listed,
-  ListOptions,
-  ReadableWatchEvent,
-  ReadyOptions,
-  ValueReader,
-  WatchOptions,
-} from "./types.ts";
+import type { ReadyOptions } from "./types.ts";
 
 export type ConnectOptions = Partial<KevaClientOptions> & ReadyOptions;
-
-type Each<T> = AsyncGenerator<T, void, void>;
-type FolderEntry = (Folder | Listed & ValueReader & { readonly folder?: undefined }) & KeyReader;
-
-/** A client with exact types for `text()`, `json()` and `keyText()`. */
-export interface ConnectedClient extends KevaClient {
-  get(key: Bytes, options?: GetOptions): Promise<Item & ValueReader | null>;
-  list(options: FolderListOptions): Each<FolderEntry>;
-  list(prefix: Bytes, options: FolderListOptions): Each<FolderEntry>;
-  list(options?: ListOptions | Bytes, more?: ListOptions): Each<Listed & KeyReader & ValueReader>;
-  watch(options?: WatchOptions | Bytes, more?: WatchOptions): Each<ReadableWatchEvent>;
-}
 
 /** The first node of `keva dev`. */
 const LOCAL_ENDPOINT = "127.0.0.1:3801";
@@ -47,7 +22,7 @@ const CREDENTIALS = ["token", "tokenFile", "certFile"] as const;
  */
 export async function connect(
   given: ConnectOptions | string | readonly string[] = {},
-): Promise<ConnectedClient> {
+): Promise<KevaClient> {
   const isEndpoints = typeof given === "string" || Array.isArray(given) ||
     typeNameOf(given) === "URL";
   const options = checked(
@@ -88,7 +63,7 @@ export async function connect(
     }
     await client.ready({ ...options, waitMs, onInterrupted });
     if (listed.length > 1) await compareEndpoints(endpoints, settings);
-    return client as ConnectedClient;
+    return client;
   } catch (error) {
     await client.close();
     throw error;

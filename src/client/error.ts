@@ -31,7 +31,7 @@ const BRAND = Symbol.for("keva.KevaError");
  * A call that failed. `code` comes from the node (`noLeader`, `valueTooLarge`, …) or from the
  * client: `unreachable`, `tlsFailed`, `connectionLost`, `timeout`, `aborted`, `notKeva`, `notJson`,
  * `badEndpoint`, `nodeUnknown`, `tokenUnsendable`, `credentialsUnreadable`, `leaseLost`, `lockBusy`,
- * `valueInvalid`, `keyTaken`, `tlsRequired`.
+ * `valueInvalid`, `keyTaken`, `tlsRequired`, `nodeTooOld`.
  */
 export class KevaError extends Error {
   override readonly name = "KevaError";
@@ -100,6 +100,8 @@ export function notKevaError(
   return new KevaError({ code: "notKeva", effect: "none", message, next, ...details });
 }
 
+const UPGRADE_NODES = "The node may be too old for this client. Upgrade the nodes first.";
+
 /**
  * Turns an error response into a KevaError. Nodes always send `application/problem+json`. Any other
  * format comes from a proxy, which may have forwarded the request, unless the status is 413.
@@ -121,12 +123,13 @@ export async function errorFromResponse(response: Response, isWrite: boolean): P
     });
   }
   const { code, detail, title, next, revision, leader } = problem;
+  const isUnknownToNode = code === "routeUnknown" || code === "parameterUnknown";
   return new KevaError({
     code: typeof code === "string" ? code : "unknown",
     // Only an explicit "none" proves that a write did not happen.
     effect: problem["effect"] === "none" || !isWrite ? "none" : "unknown",
     message: String(detail ?? title ?? `the node answered ${status}`),
-    next: typeof next === "string" ? next : "",
+    next: isUnknownToNode ? UPGRADE_NODES : typeof next === "string" ? next : "",
     status,
     revision: typeof revision === "number" ? revision : undefined,
     leader: typeof leader === "string" ? leader : undefined,

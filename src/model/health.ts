@@ -5,7 +5,7 @@
 
 import { bytesText } from "../base/mod.ts";
 
-/** The part of a node's status that the health rules read. Older versions send only some of it. */
+/** The part of a node's status that the health rules read. */
 export type HealthReport = {
   readonly role: string;
   readonly term: number;
@@ -16,7 +16,7 @@ export type HealthReport = {
   readonly incomingSnapshot?: { readonly receivedBytes: number; readonly sizeBytes: number };
   readonly wrongData?: { readonly isReplaced: boolean };
   readonly outage?: { readonly reason: string; readonly isPlanned: boolean };
-  readonly linked?: readonly string[];
+  readonly linked: readonly string[];
   readonly unheard?: readonly string[];
 };
 
@@ -92,7 +92,7 @@ export function leaderAmong<T extends MemberWithHealthReport>(
     const leader = status.role === "leader"
       ? member
       : members.find(({ id, status: own }) =>
-        own === undefined && id === status.leader && status.linked?.includes(id)
+        own === undefined && id === status.leader && status.linked.includes(id)
       );
     if (leader === undefined || (newest !== undefined && newest.term >= status.term)) continue;
     newest = { leader, term: status.term };
@@ -103,7 +103,7 @@ export function leaderAmong<T extends MemberWithHealthReport>(
 /** Whether either member reports that messages to or from the other one do not get through. */
 export function isLinkBroken(one: MemberWithHealthReport, other: MemberWithHealthReport): boolean {
   const misses = ({ status }: MemberWithHealthReport, { id }: MemberWithHealthReport) =>
-    status?.linked?.includes(id) === false || status?.unheard?.includes(id) === true;
+    status?.linked.includes(id) === false || status?.unheard?.includes(id) === true;
   return one.id !== other.id && (misses(one, other) || misses(other, one));
 }
 

@@ -209,12 +209,6 @@ test("an update stores a new word without quotes, and each value keeps its meani
   assert.deepEqual((await keva.live("p/")).value, { a: "fast", b: "5", c: [1] });
 });
 
-Deno.test("subclasses and mocks may return plain items", async () => {
-  const args = ["check", `${import.meta.dirname}/plain_items.ts`];
-  const { success, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
-  assert.ok(success, new TextDecoder().decode(stderr));
-});
-
 test("an update whose answer is lost in an outage waits for its result", async (keva, cluster) => {
   for (const [late, expected] of [[undefined, 1], ["conditionFailed", "unknown"]] as const) {
     const [client, key] = [clientOf(cluster), `n/${late}`];

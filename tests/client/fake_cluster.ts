@@ -1,5 +1,7 @@
 /** A `fetch` function that returns prepared responses and records its calls. */
 
+import { ALL_PERMISSIONS } from "../../src/client/mod.ts";
+
 export type Call = {
   readonly method: string;
   readonly url: string;
@@ -15,10 +17,16 @@ export type FakeCluster = { readonly fetch: typeof fetch; readonly calls: Call[]
 /** Each call gets the next of `steps`. A further call fails the test. */
 export function fakeCluster(...steps: Step[]): FakeCluster {
   const calls: Call[] = [];
+  let isPlanningUndo = false;
   const fake: typeof fetch = (input, init) => {
-    // Like a node before 0.4.0, so that this question uses up no prepared response.
+    // The two questions before a write that can be undone use up no prepared response.
     if (String(input).endsWith("/history/room")) {
-      return Promise.resolve(problem(404, { code: "routeUnknown" }));
+      isPlanningUndo = true;
+      return Promise.resolve(Response.json({ oldestRevision: 0, revision: 0, hasJobs: true }));
+    }
+    if (String(input).endsWith("/policy/own") && isPlanningUndo) {
+      isPlanningUndo = false;
+      return Promise.resolve(Response.json(ALL_PERMISSIONS));
     }
     const body = init?.body instanceof Uint8Array ? init.body : null;
     const method = init?.method ?? "GET";

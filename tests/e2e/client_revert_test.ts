@@ -43,7 +43,7 @@ clusterTest("a revert in parts keeps its source", OPTIONS, async ({ cluster }) =
   assert.equal((await client.revert({ prefix: "a/", since, inParts: true })).reverted, 5_500);
   assert.deepEqual(await sizesOf(client, "a/"), [4]);
 
-  // The node looks like an older one, and two keys change during the revert.
+  // Two keys change during the revert.
   const good = await client.revision();
   await fill(client, "a/", 1_000);
   let parts = 0;
@@ -56,7 +56,7 @@ clusterTest("a revert in parts keeps its source", OPTIONS, async ({ cluster }) =
         await client.put("a/5/0", "vvvv");
         await client.put("a/6/0", "later");
       }
-      return await fetch(String(url).replace("/room", "/unknown"), init);
+      return await fetch(url, init);
     },
   });
   await assert.rejects(

@@ -7,8 +7,6 @@ import type { NodeStatus } from "../../src/model/wire/mod.ts";
 export function fakeMetrics(status: NodeStatus): NodeMetrics {
   return {
     status: {
-      level: 2,
-      levelMax: 3,
       dataBytes: 91,
       usedBytes: 9_101,
       quotaBytes: 9_102,
@@ -21,6 +19,7 @@ export function fakeMetrics(status: NodeStatus): NodeMetrics {
         sizeBytes: 9_108,
         limitBytes: 9_120,
         periodMs: 9_121,
+        fileBytes: 9_122,
         endedBy: "size",
         mainAuthor: { name: "shop", share: 0.75 },
       },

@@ -213,7 +213,9 @@ export class FakeReplica implements Replica {
   status(): NodeStatus {
     return {
       id: this.id,
-      version: "0.1.0",
+      version: "1.2.3",
+      level: 2,
+      levelMax: 3,
       role: "leader",
       term: 3,
       leader: this.id,
@@ -227,6 +229,8 @@ export class FakeReplica implements Replica {
       uptimeMs: 1000,
       diskFreeBytes: 1,
       diskFull: false,
+      wallTimeMs: 1_700_000_000_000,
+      linked: this.members.map(({ id }) => id).filter((id) => id !== this.id),
     };
   }
 

@@ -34,9 +34,10 @@ export async function* batchesOf(
     // Initial items have no ids, and `synced` follows them.
     if ("key" in event && (event.id === undefined || ignores?.(event.key))) return;
     const isLate = open && clock.now() - open.beganAtMs >= BATCH_MS_MAX - QUIET_MS;
-    // Older nodes show the end of a transaction only by the next one.
-    if (isLate && (event.kind === "progress" || event.revision !== open?.last.revision)) setDue();
-    if (event.kind === "progress") return;
+    if (event.kind === "progress") {
+      if (isLate) setDue();
+      return;
+    }
     if (!isLate) isDue = false;
     // The events of several watches can overtake each other.
     const first = open && !("key" in event && event.revision < open.first.revision)

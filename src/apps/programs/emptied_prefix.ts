@@ -37,10 +37,7 @@ export async function wasLastKeyDeletedAlone(
     return lastMs !== undefined;
   } catch (error) {
     if (!(error instanceof KevaError)) throw error;
-    // Nodes before 0.3.0 answer 404, because they do not have the route of the history.
-    if (error.status === 403 || error.status === 404 || error.code === "revisionCompacted") {
-      return false;
-    }
+    if (error.status === 403 || error.code === "revisionCompacted") return false;
     throw error;
   }
 }

@@ -3,7 +3,6 @@
 import { bytesText } from "../../base/mod.ts";
 import { jobFrom } from "../../model/mod.ts";
 import {
-  ALL_PERMISSIONS,
   type HistoryRoom,
   type KevaClient,
   KevaError,
@@ -16,7 +15,7 @@ import type { App } from "../common/mod.ts";
 const SURE_SHARE = 1 / 2;
 
 export type UndoPlan = Partial<HistoryRoom> & {
-  /** The job with which to mark the writes, if all nodes can store it. */
+  /** The job with which to mark the writes, if the node is sure that all members store it. */
   readonly asJob?: string;
   readonly permissions: KeyPermissions;
 };
@@ -24,7 +23,7 @@ export type UndoPlan = Partial<HistoryRoom> & {
 /** What the caller can revert later: the whole selection, only the writes of its job, or nothing. */
 export type UndoScope = "selection" | "job" | "none";
 
-/** The plan has only permissions for an older node, and for a caller that may read nothing. */
+/** The plan has only permissions for a caller that may read nothing. */
 export async function planUndo(
   { ports }: App,
   client: KevaClient,
@@ -35,10 +34,8 @@ export async function planUndo(
     const asJob = jobFrom(ports.random.bytes(4));
     return { ...room, ...room.hasJobs && { asJob }, permissions: await client.permissions() };
   } catch (error) {
-    const status = error instanceof KevaError && error.status;
-    if (status === 404) return { permissions: ALL_PERMISSIONS };
-    if (status === 403) return { permissions: await client.permissions() };
-    throw error;
+    if (!(error instanceof KevaError) || error.status !== 403) throw error;
+    return { permissions: await client.permissions() };
   }
 }
 

@@ -46,7 +46,7 @@ export async function redeemLoginCode(code: string): Promise<Session | null> {
   }
 }
 
-/** Undefined if the node does not tell, as an older one. The other requests report any failure. */
+/** Undefined if the node does not tell. The other requests report any failure. */
 export async function readPermissions({ token }: Session): Promise<KeyPermissions | undefined> {
   try {
     const response = await fetch("../v1/policy/own", {

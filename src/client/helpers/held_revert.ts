@@ -143,13 +143,7 @@ export class HeldRevert {
       ];
       throw new KevaError({ code: "forbidden", status: 403, effect: "none", message, next });
     }
-    const { quotas = [] } = await client.historyRoom({ ...call, ...prefix && { prefix } }).catch(
-      (error) => {
-        // A node before 0.4.0 does not say how much room there is.
-        if (error instanceof KevaError && error.status === 404) return { quotas: [] };
-        throw error;
-      },
-    );
+    const { quotas = [] } = await client.historyRoom({ ...call, ...prefix && { prefix } });
     for (const { prefix64, freeBytes } of quotas) {
       const limited = Uint8Array.fromBase64(prefix64);
       const growthBytes = this.#writes.filter(({ key }) => hasPrefix(key, limited))

@@ -23,8 +23,6 @@ export async function openBackup(
     ...clearText && { headers: { "keva-clear-text": "true" } },
     timeoutMs,
     signal: ending.signal,
-  }).catch((error) => {
-    throw error instanceof KevaError && error.code === "routeUnknown" ? tooOld(error) : error;
   });
   const { body, headers } = response;
   const revision = Number(headers.get("keva-revision") ?? NaN);
@@ -77,11 +75,4 @@ async function* chunksOf(
     signal?.removeEventListener("abort", end);
     end();
   }
-}
-
-function tooOld({ code, status, cause }: KevaError): KevaError {
-  const message = "the node runs a version of Keva that cannot make backups";
-  const next =
-    'Save the items with "keva export --file FILE", or use the endpoint of a newer node.';
-  return new KevaError({ code, effect: "none", message, next, status, cause });
 }

@@ -29,9 +29,7 @@ export async function requestDrain(transport: Transport, request: DrainRequest):
   const { answeredBy, members } = json(known, "none") as unknown as ClusterStatus;
   const member = members.find(({ id }) => id === node);
   if (member === undefined) throw nodeUnknown(node, members.map(({ id }) => id));
-  // A load balancer may choose another node for each request, so all must be able to forward it.
-  const areAllNew = members.every(({ reachable, status }) => !reachable || status?.forwardsDrains);
-  const forward = member.reachable && areAllNew;
+  const forward = member.reachable;
   // A proxy may speak plain HTTP although the nodes do not, and the token must not travel in clear.
   const hasTls = (member.status ? [member] : members).some(({ status }) => status?.certificate);
   const own = parseEndpoint(member.clientAddress, hasTls ? "https" : known.endpoint.scheme);
@@ -50,7 +48,6 @@ export async function requestDrain(transport: Transport, request: DrainRequest):
       signal,
     });
     if (!(answer instanceof KevaError)) return answer;
-    if (answer.code === "routeUnknown") throw tooOld(node, answer);
     if (failures.length === 0 && !isUnanswered(answer)) throw answer;
     failures.push(answer);
     if (signal?.aborted || performance.now() >= endsAtMs) break;
@@ -65,8 +62,7 @@ export async function requestDrain(transport: Transport, request: DrainRequest):
   }
   throw failures.find((failure) => !isUnanswered(failure)) ?? withAdvice(
     failures[0] as KevaError,
-    `${note}If ${node} is running, do this on its machine, or with only its own endpoint.` +
-      (areAllNew ? "" : " Nodes forward the request only once all run 0.4.0 or later."),
+    `${note}If ${node} is running, do this on its machine, or with only its own endpoint.`,
   );
 }
 
@@ -83,10 +79,4 @@ function nodeUnknown(node: string, known: readonly string[]): KevaError {
   const message = `the cluster has no node ${node}`;
   const next = `Its nodes are ${known.join(", ")}.`;
   return new KevaError({ code: "nodeUnknown", effect: "none", message, next });
-}
-
-function tooOld(node: string, { code, status, cause }: KevaError): KevaError {
-  const message = `${node} runs a version of Keva that cannot be drained`;
-  const next = "Stop it with SIGTERM, which hands leadership over too.";
-  return new KevaError({ code, effect: "none", message, next, status, cause });
 }

@@ -1,6 +1,6 @@
 /** Reads the changes of keys and the differences between two moments, and reverts them. */
 
-import { KevaError, notKevaError } from "../error.ts";
+import { notKevaError } from "../error.ts";
 import { bytesFromJsonField, pickLeaseOrExpiry } from "../encoding/json_fields.ts";
 import { bytesParameter, momentParameter, withParameters } from "../encoding/key_target.ts";
 import type {
@@ -9,6 +9,7 @@ import type {
   HistoryOptions,
   KeySelection,
   PastChange,
+  ReadableDifference,
   RevertAnswer,
   RevertOptions,
   Version,
@@ -48,7 +49,7 @@ export async function* history(
 export async function* diff(
   send: Send,
   options: DiffOptions,
-): AsyncGenerator<Difference, void, void> {
+): AsyncGenerator<ReadableDifference, void, void> {
   for (let rest = spanParameters(options);;) {
     const target = withParameters(`${ROUTE}/diff`, {
       ...readParameters(options),
@@ -65,35 +66,23 @@ export async function* diff(
 
 /** Has the node revert in one transaction. */
 export async function revertOnNode(send: Send, options: RevertOptions): Promise<RevertAnswer> {
-  const answer = await postRevert(send, {
+  const { conflicts = "fail" } = options;
+  const target = withParameters(`${ROUTE}/revert`, {
     ...keyParameters(options),
     ...options.job !== undefined && { job: options.job },
     ...options.leased === true && { leased: "true" },
-    // Nodes before 0.5.0 refuse the parameter, so it is sent only where it is needed.
+    // Nodes of 0.4.0 refuse the parameter, so it is sent only where it is needed.
     ...options.all === true && options.prefix?.length === 0 && { all: "true" },
+    ...conflicts !== "fail" && { conflicts },
     ...spanParameters(options),
-  }, options);
+  });
+  const answer = await send("POST", target);
   return {
     reverted: Number(answer["reverted"]),
     kept: Number(answer["kept"]),
     skipped: Number(answer["skipped"] ?? 0),
     revisions: answer["reverted"] === 0 ? [] : [Number(answer["revision"])],
   };
-}
-
-function postRevert(
-  send: Send,
-  parameters: Record<string, string>,
-  { conflicts = "fail" }: RevertOptions,
-): Promise<Fields> {
-  const post = (more = {}) =>
-    send("POST", withParameters(`${ROUTE}/revert`, { ...parameters, ...more }));
-  if (conflicts === "fail") return post();
-  return post({ conflicts }).catch((error) => {
-    // An older node refuses the parameter, but gives the same result if there is no conflict.
-    if (error instanceof KevaError && error.code === "parameterUnknown") return post();
-    throw error;
-  });
 }
 
 function keyParameters({ key, prefix }: KeySelection): Record<string, string> {
@@ -133,7 +122,7 @@ function changeOf(fields: Fields): PastChange {
     : readable({ kind: "delete", ...about });
 }
 
-function differenceOf(fields: Fields): Difference {
+function differenceOf(fields: Fields): ReadableDifference {
   const { before, after } = fields as { before?: Fields; after?: Fields };
   const { kept, afterwards, againAt } = fields as Pick<
     Difference,

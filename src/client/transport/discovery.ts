@@ -66,7 +66,7 @@ export class Discovery {
   async #surveyByStatus(): Promise<void> {
     const { endpoint, value } = await this.#ask<ClusterStatus>("/v1/cluster/status");
     const { answeredBy, members } = value;
-    // Older nodes name the id of the cluster only here.
+    // A node that joins or has wrong data lists no endpoints, and names the cluster's id only here.
     const answering = members.find(({ id }) => id === answeredBy);
     this.#transport.cluster.learn(answering?.status?.origin, endpoint);
     const leader = leaderAmong(members);

@@ -73,7 +73,7 @@ export type Request = {
 
 /** The `Keva-As-Of` header, which names the revision that an administrative change is based on. */
 export class AsOfRevisionHeader {
-  /** "now" asks the node for its revision. Older nodes ignore it and make the change at once. */
+  /** "now" asks the node for its revision. */
   text = "now";
 }
 

@@ -17,8 +17,8 @@ export function backupState(members: readonly Member[]): BackupState | undefined
   const { problem, continuous } = leaders[0]?.backup ?? {};
   // Without any backup, the age counts from the latest start of a node.
   const ageMs = last === undefined
-    ? Math.min(...known.map(({ uptimeMs }) => uptimeMs ?? 0))
-    : Math.max(0, (newest.clusterTimeMs ?? newest.wallTimeMs ?? last.atMs) - last.atMs);
+    ? Math.min(...known.map(({ uptimeMs }) => uptimeMs))
+    : Math.max(0, (newest.clusterTimeMs ?? newest.wallTimeMs) - last.atMs);
   return {
     everyMs,
     ...last && { last: { ...last, path: printableText(last.path), ageMs } },

@@ -17,9 +17,8 @@ export function clockFindings(members: readonly Member[]): Finding[] {
 
 /** How far a node's clock is ahead of cluster time. The node reads both at the same moment. */
 function aheadMsOf({ status }: Member): number | undefined {
-  const { wallTimeMs, clusterTimeMs } = status ?? {};
-  if (wallTimeMs === undefined || clusterTimeMs === undefined) return undefined;
-  return wallTimeMs - clusterTimeMs;
+  if (status?.clusterTimeMs === undefined) return undefined;
+  return status.wallTimeMs - status.clusterTimeMs;
 }
 
 function offText(aheadMs: number): string {

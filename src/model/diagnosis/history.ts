@@ -37,13 +37,13 @@ export function historyFindings(members: readonly Member[]): Finding[] {
 }
 
 /** A young, restored or erased cluster has a short history too, but no limit has cut it. */
-function isShort({ endedBy, isFetching, ageMs = Infinity, periodMs = 0 }: HistoryReach): boolean {
+function isShort({ endedBy, isFetching, ageMs = Infinity, periodMs }: HistoryReach): boolean {
   return (endedBy === "size" || endedBy === "space") && !isFetching &&
     ageMs < thresholds.historyShare * periodMs;
 }
 
 function shortHistory(group: readonly HistoryReach[]): Finding {
-  const { endedBy, ageMs = 0, periodMs = 0, limitBytes = 0 } = group[0] as HistoryReach;
+  const { endedBy, ageMs = 0, periodMs, limitBytes } = group[0] as HistoryReach;
   const nodes = group.map(({ id }) => id).sort();
   const author = group.find(({ mainAuthor }) => mainAuthor)?.mainAuthor;
   const [reason, remedy] = endedBy === "size"

@@ -124,7 +124,7 @@ function lagging({ id, isVoter, lag, status }: Member): Found | undefined {
     const problem = `${id} ${incomingSnapshotText(status.incomingSnapshot)}`;
     const cause = "The leader's log no longer has the entries that it has missed. Until it has " +
       "caught up, its linearizable reads wait, and it cannot stand in for a node that fails.";
-    const severity = isVoter === false ? "hint" : "warning";
+    const severity = isVoter ? "warning" : "hint";
     const fix = "Wait for it before you stop another node.";
     return { kind: "lagging", severity, problem, cause, fix, brief: `${problem}. ${fix}` };
   }

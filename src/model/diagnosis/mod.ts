@@ -3,8 +3,7 @@
  *
  * Duty: the only rules by which `keva status`, `keva doctor` and the web page judge a cluster.
  * They build on `model/health.ts`, which has the rules that the nodes themselves use.
- * Invariants: pure. Every field that an older version does not report may be missing. Texts are
- * printable, also where they quote a node.
+ * Invariants: pure. Texts are printable, also where they quote a node.
  */
 
 export * from "./diagnose.ts";
@@ -15,4 +14,4 @@ export { durationText, faultToleranceText, roleText } from "./text.ts";
 export * from "./thresholds.ts";
 export * from "./traffic.ts";
 export type * from "./types.ts";
-export { upgradeState, versionOf } from "./upgrade.ts";
+export { upgradeState } from "./upgrade.ts";

@@ -51,7 +51,7 @@ export function quotaFindings(members: readonly Member[], leader: Member | undef
     const isFull = used >= quota * thresholds.quotaFullShare;
     const nodes = members.filter((one) => one.status?.[fields.own] === quota).map(({ id }) => id);
     const smallest = nodes.length === 0 ? "a member that does not answer" : listText(nodes);
-    const { share, why, remedy } = quotaWords(fields.isOfKeys, status?.level);
+    const { share, why, remedy } = quotaWords(fields.isOfKeys);
     return [{
       kind: "quota",
       severity: isFull ? "critical" : "warning",
@@ -66,7 +66,7 @@ export function quotaFindings(members: readonly Member[], leader: Member | undef
 
 type QuotaWords = { share(used: string, quota: string): string; why: string; remedy: string };
 
-function quotaWords(isOfKeys: boolean, level = 1): QuotaWords {
+function quotaWords(isOfKeys: boolean): QuotaWords {
   if (isOfKeys) {
     return {
       share: (used, quota) => `the keys take ${used} of their quota of ${quota}`,
@@ -75,19 +75,11 @@ function quotaWords(isOfKeys: boolean, level = 1): QuotaWords {
         "restart them",
     };
   }
-  const share = (used: string, quota: string) => `the data takes ${used} of its quota of ${quota}`;
-  const setting = "or a higher storage.quota_bytes and restart them";
-  return level >= 4
-    ? {
-      share,
-      why: "Every node stores all items, and needs room for them several times on its disk.",
-      remedy: `give these nodes larger disks, ${setting}`,
-    }
-    : {
-      share,
-      why: `Below format version ${4}, all items must fit into the memory.`,
-      remedy: `finish the upgrade, or give these nodes more memory ${setting}`,
-    };
+  return {
+    share: (used, quota) => `the data takes ${used} of its quota of ${quota}`,
+    why: "Every node stores all items, and needs room for them several times on its disk.",
+    remedy: "give these nodes larger disks, or a higher storage.quota_bytes and restart them",
+  };
 }
 
 /** A command that runs `program` on a node's data directory, if the node reports that path. */
@@ -101,7 +93,7 @@ export function suggestDataDirectoryCommand(
 }
 
 function certificate(id: string, { certificate, wallTimeMs }: Status): Found | undefined {
-  if (certificate === undefined || wallTimeMs === undefined) return;
+  if (certificate === undefined) return;
   const leftMs = certificate.expiresMs - wallTimeMs;
   if (leftMs >= thresholds.certificateLeftMs || certificate.isRenewed) return;
   const when = leftMs > 0
@@ -136,7 +128,7 @@ export function hasExpiredCertificate({ id, status }: Member): boolean {
 
 function diskLow(id: string, status: Status): Found | undefined {
   const { diskFreeBytes: free, diskSizeBytes: size, dataBytes = 0, diskFull } = status;
-  if (free === undefined || size === undefined || diskFull) return;
+  if (size === undefined || diskFull) return;
   const wanted = Math.min(size * thresholds.diskFreeShare, thresholds.diskFreeBytesEnough);
   // The history gives way to a snapshot by itself.
   const lacksRoomForSnapshot = free + (status.history?.fileBytes ?? 0) < dataBytes;
@@ -156,18 +148,14 @@ function diskLow(id: string, status: Status): Found | undefined {
 }
 
 function memory(id: string, status: Status): Found | undefined {
-  const { residentBytes: used, memoryLimitBytes: limit, dataBytes = 0, usedKeyBytes } = status;
+  const { residentBytes: used, memoryLimitBytes: limit, usedKeyBytes = 0 } = status;
   if (used === undefined || limit === undefined || used < limit * thresholds.memoryShare) return;
-  // Older versions, which keep values in memory too, do not report their keys.
-  const held = usedKeyBytes === undefined
-    ? `all items in memory, now ${bytesText(dataBytes)}`
-    : `all keys in memory, now about ${bytesText(usedKeyBytes)}, and a cache of values`;
   const wanted = `${Math.max(MEMORY_MIB_MIN, Math.ceil(2 * used / 2 ** 20))}M`;
   return {
     kind: "memory",
     problem: `${id} uses ${bytesText(used)} of its ${bytesText(limit)} of memory`,
-    cause: `A node keeps ${held}. The system ends or ` +
-      "throttles a process that exceeds its limit.",
+    cause: `A node keeps all keys in memory, now about ${bytesText(usedKeyBytes)}, and a cache ` +
+      "of values. The system ends or throttles a process that exceeds its limit.",
     fix: "Delete items, or give the machine or container more memory, and raise " +
       "storage.memory_bytes if it is set. If systemd sets the limit:",
     command: `systemctl set-property keva MemoryHigh=${wanted} MemoryMax=${wanted}`,
@@ -232,7 +220,7 @@ function diskSlow(id: string, { fsyncP50Ms = 0, diskStalledMs }: Status): Found 
   };
 }
 
-function processSlow(id: string, { loopDelayP99Ms = 0, uptimeMs = 0 }: Status): Found | undefined {
+function processSlow(id: string, { loopDelayP99Ms = 0, uptimeMs }: Status): Found | undefined {
   if (loopDelayP99Ms < thresholds.slowLoopMs || uptimeMs < WARM_UP_MS) return;
   return {
     kind: "processSlow",

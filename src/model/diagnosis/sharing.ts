@@ -124,11 +124,12 @@ function endingCredentials(members: readonly Member[], leader: Member | undefine
   // earlier one is still in use.
   const latest = new Map<string, EndingCredential & { leftMs: number }>();
   for (const { id, status } of members) {
-    for (const one of status?.endingCredentials ?? []) {
+    if (status === undefined) continue;
+    for (const one of status.endingCredentials ?? []) {
       const isToken = one.kind === "token";
       // A node that is behind may still list a token that was revoked.
       if (isToken && leader?.status?.pools !== undefined && id !== leader.id) continue;
-      const nowMs = (isToken ? status?.clusterTimeMs : undefined) ?? status?.wallTimeMs ?? 0;
+      const nowMs = (isToken ? status.clusterTimeMs : undefined) ?? status.wallTimeMs;
       const key = `${one.kind} ${one.name}`;
       const known = latest.get(key);
       if (known?.isReplaced || (!one.isReplaced && one.expiresMs < (known?.expiresMs ?? 0))) {

@@ -18,8 +18,7 @@ export class ClusterHealthView {
     this.members = members;
     this.answeredBy = answeredBy;
     this.leader = leaderAmong(members);
-    // Older versions have only voters and do not report `isVoter`, so a missing value means yes.
-    this.voters = members.filter(({ isVoter }) => isVoter !== false);
+    this.voters = members.filter(({ isVoter }) => isVoter);
     this.majority = Math.floor(this.voters.length / 2) + 1;
     this.failed = this.voters.filter((one) => !["healthy", "planned"].includes(this.stateOf(one)));
     // A voter stores no writes until it has received its snapshot.
@@ -55,7 +54,7 @@ export class ClusterHealthView {
     if (forth === true && back === false) return { from, to, state: "oneWay" };
     if (forth === false && back === true) return { from: to, to: from, state: "oneWay" };
     const pair = [one, other];
-    if (pair.every(({ status }) => status?.linked === undefined)) {
+    if (pair.every(({ status }) => status === undefined)) {
       return { from, to, state: "unknown" };
     }
     const isDown = pair.some((member) => this.stateOf(member) === "unreachable");
@@ -68,14 +67,14 @@ export class ClusterHealthView {
    */
   isHeard({ id }: Member): boolean {
     return this.members.some(({ status }) =>
-      status?.linked?.includes(id) &&
+      status?.linked.includes(id) &&
       (status.role === "leader" ? !status.unheard?.includes(id) : status.leader === id)
     );
   }
 
   /** Whether the member has not answered, although other nodes have links with it. */
   #isUpForOthers({ id, reachable }: Member): boolean {
-    const linked = this.members.filter(({ status }) => status?.linked?.includes(id));
+    const linked = this.members.filter(({ status }) => status?.linked.includes(id));
     // A member that is silent although the answering node has a link with it is frozen, not up.
     return !reachable && linked.length > 0 && !linked.some(({ id }) => id === this.answeredBy);
   }

@@ -1,22 +1,9 @@
 /** The input and the results of the rules that diagnose a cluster. */
 
 import type { HealthProblem } from "../mod.ts";
-import type {
-  ClusterView,
-  ContinuousBackupStatus,
-  LastBackup,
-  MemberView,
-  NodeStatus,
-} from "../wire/mod.ts";
+import type { ClusterView, ContinuousBackupStatus, LastBackup, MemberView } from "../wire/mod.ts";
 
-type AlwaysReported = "term" | "leader" | "diskFull";
-
-/** A member. It may run another version, so most fields of its status are optional. */
-export type Member = Omit<MemberView, "status"> & {
-  readonly status?:
-    & Pick<NodeStatus, AlwaysReported>
-    & Partial<Omit<NodeStatus, "role">>
-    & { readonly role: string };
+export type Member = MemberView & {
   /** Who answered at its `clientAddress`, or why nobody did. Absent if it was not asked there. */
   readonly direct?: { readonly answeredBy: string } | { readonly failure: string };
 };

@@ -12,15 +12,14 @@ export type UpgradeState = {
   readonly older: readonly Member[];
 };
 
-/** The format level of versions that do not report one. */
-const LEVEL_MIN = 1;
 const FINISH = '"keva upgrade finish"';
 
 export function upgradeState(members: readonly Member[]): UpgradeState {
-  const level = Math.max(...members.map(({ status }) => status?.level ?? LEVEL_MIN));
-  const newest = Math.max(...members.map(({ status }) => status?.levelMax ?? LEVEL_MIN));
+  const statuses = members.flatMap(({ status }) => status ?? []);
+  const level = Math.max(...statuses.map(({ level }) => level));
+  const newest = Math.max(...statuses.map(({ levelMax }) => levelMax));
   if (level >= newest) return { level, nextStep: undefined, older: [] };
-  const older = members.filter(({ status }) => (status?.levelMax ?? LEVEL_MIN) < newest);
+  const older = members.filter(({ status }) => status?.levelMax !== newest);
   const nextStep = older.length > 0
     ? `An upgrade is under way. Start ${names(older)} with the new version, then run ${FINISH}.`
     : `All nodes have the new version. Run ${FINISH} to use what it adds. Until then, they can ` +
@@ -44,12 +43,6 @@ export function upgradeFindings(members: readonly Member[]): Finding[] {
     command: "keva upgrade finish",
     brief: nextStep,
   }];
-}
-
-/** The member's version, if known. Two releases report 0.1.0, so their format level is added. */
-export function versionOf({ status }: Member): string | undefined {
-  if (status?.version !== "0.1.0") return status?.version;
-  return `0.1.0+level${status.levelMax ?? LEVEL_MIN}`;
 }
 
 function names(members: readonly Member[]): string {

@@ -67,6 +67,6 @@ export type DrainAnswer = { readonly node: string; readonly complete: readonly s
 export type EndpointList = {
   readonly cluster: string;
   readonly endpoints: readonly string[];
-  /** The unique id of the cluster, once it is founded. Older versions do not send it. */
+  /** The unique id of the cluster, once it is founded. */
   readonly origin?: string;
 };

@@ -7,11 +7,11 @@ export type IncomingSnapshot = { readonly receivedBytes: number; readonly sizeBy
 export type NodeStatus = {
   readonly id: string;
   readonly version: string;
-  /** The unique id of the cluster. Absent while it is being founded, and in older versions. */
+  /** The unique id of the cluster. Absent while it is being founded. */
   readonly origin?: string;
-  /** The cluster's format level, and the highest that this node supports. Absent means 1. */
-  readonly level?: number;
-  readonly levelMax?: number;
+  /** The cluster's format level, and the highest that this node supports. */
+  readonly level: number;
+  readonly levelMax: number;
   readonly role: "follower" | "candidate" | "leader" | "learner";
   readonly term: number;
   readonly leader: string | null;
@@ -32,7 +32,7 @@ export type NodeStatus = {
   readonly syncedAgoMs?: number;
   /** True if the node that collected this status stopped waiting for this node's disk check. */
   readonly isDiskUnproven?: boolean;
-  /** The replicated clock by which items expire, as this node sees it. Absent in older versions. */
+  /** The replicated clock by which items expire, as this node sees it, once it knows it. */
   readonly clusterTimeMs?: number;
   /** The total by which `clusterTimeMs` was adjusted to match the machines' clocks. Absent: 0. */
   readonly timeCorrectionMs?: number;
@@ -42,22 +42,22 @@ export type NodeStatus = {
     readonly fromMs: number;
     readonly toMs: number;
   };
-  /** The clock of this node's machine. Older versions do not report it. */
-  readonly wallTimeMs?: number;
+  /** The clock of this node's machine. */
+  readonly wallTimeMs: number;
   /** The last jump of the machine's clock since the node started, if there was one. */
   readonly clockSet?: { readonly byMs: number; readonly agoMs: number };
   /** The node serves no clients, because it will be stopped. */
   readonly drained?: boolean;
   /** The process was told to end, so a drain of another node must not count on this one. */
   readonly isStopping?: boolean;
-  /** The snapshot by which the node is catching up. Older versions do not report it. */
+  /** The snapshot by which the node is catching up. */
   readonly incomingSnapshot?: IncomingSnapshot;
   /** The revision of the member list on the node's disk. Absent if it has stored none. */
   readonly bookRevision?: number;
   /** The node is being removed, and has answered its last request. */
   readonly hasLeft?: boolean;
-  /** The members connected to this node in both directions. Older followers do not report it. */
-  readonly linked?: readonly string[];
+  /** The members connected to this node in both directions. */
+  readonly linked: readonly string[];
   /** On the leader: the members that have not answered for an election timeout, if any. */
   readonly unheard?: readonly string[];
   /** Why the node serves no clients. `isPlanned` is true if it is drained, joining or leaving. */
@@ -81,7 +81,7 @@ export type NodeStatus = {
   readonly seedProblems?: readonly string[];
   /**
    * 99th percentile, over the last one to two minutes, of the time to sync the log to disk. Absent
-   * without measurements, and in older versions.
+   * without measurements.
    */
   readonly fsyncP99Ms?: number;
   /** The 99th percentile of the event loop delay, over the same period as `fsyncP99Ms`. */
@@ -91,8 +91,6 @@ export type NodeStatus = {
   readonly backupRecipients?: readonly string[];
   /** The folders of the halted rollouts of `keva run`. Only the leader reports them. */
   readonly haltedRollouts?: readonly string[];
-
-  // Version 0.1.0 reports none of the following.
 
   /** The median time to sync the log to disk. Absent if there are too few measurements. */
   readonly fsyncP50Ms?: number;
@@ -112,10 +110,7 @@ export type NodeStatus = {
   readonly dataBytes?: number;
   /** The bytes that the items count towards the quota. */
   readonly usedBytes?: number;
-  /**
-   * The cluster's quota: the smallest `ownQuotaBytes` of all members. Absent below format level 3,
-   * and while there is little data.
-   */
+  /** The cluster's quota: the smallest `ownQuotaBytes` of all members. Absent with little data. */
   readonly quotaBytes?: number;
   /** How much data this node accepts, by its settings and its disk or memory. */
   readonly ownQuotaBytes?: number;
@@ -138,9 +133,7 @@ export type NodeStatus = {
   readonly reads?: RequestCounts;
   readonly writes?: RequestCounts;
 
-  // Version 0.2.0 reports none of the following.
-
-  /** Like `usedBytes` and the two quotas, for items without their values. Quotas need level 4. */
+  /** Like `usedBytes` and the two quotas, for items without their values. */
   readonly usedKeyBytes?: number;
   readonly keyQuotaBytes?: number;
   readonly ownKeyQuotaBytes?: number;
@@ -156,13 +149,11 @@ export type NodeStatus = {
   /** The few tokens and client certificates that end first or have ended lately, in that order. */
   readonly endingCredentials?: readonly EndingCredential[];
 
-  // Version 0.3.0 reports none of the following.
-
   /** The rule by which an upgrade has let all clients of that time keep doing everything. */
   readonly upgradeRule?: string;
   /** Until the upgrade is finished, the empty policy lets every authenticated client do everything. */
   readonly isPolicyOpen?: boolean;
-  /** The node forwards requests for a drain to other members, and accepts theirs. */
+  /** Nodes and clients of 0.4.0 forward a drain only to nodes that report this. */
   readonly forwardsDrains?: boolean;
   /** The setting `cluster.leader_priority`, unless it has its default. */
   readonly leaderPriority?: number;
@@ -180,13 +171,13 @@ export type HistoryStatus = {
   readonly sinceMs?: number;
   /** The size of the changes, with the values that they replaced. */
   readonly sizeBytes: number;
-  /** The present limits on size and age. These and the next fields are absent before 0.4.0. */
-  readonly limitBytes?: number;
-  readonly periodMs?: number;
+  /** The present limits on size and age. */
+  readonly limitBytes: number;
+  readonly periodMs: number;
   /** The disk space that only the history needs. */
-  readonly fileBytes?: number;
+  readonly fileBytes: number;
   /** Why it reaches no further back. With `start`, the node knows of no limit that has cut it. */
-  readonly endedBy?: "start" | "age" | "size" | "space" | "erasure" | "damage";
+  readonly endedBy: "start" | "age" | "size" | "space" | "erasure" | "damage";
   /** Set while the node gets older changes from the others. */
   readonly isFetching?: true;
   /** With `size` and `space`: the caller whose changes take most of it, if one stands out. */
@@ -293,7 +284,7 @@ export type LastBackup = {
 /** The state of scheduled backups. Only nodes with a schedule report it. */
 export type BackupStatus = {
   readonly everyMs: number;
-  /** This node's `backup.to`, and the three periods of its `backup.keep`. Absent in older versions. */
+  /** This node's `backup.to`, and the three periods of its `backup.keep`. */
   readonly location?: string;
   readonly keepMs?: readonly number[];
   /** Why this node cannot list the backup location. */
@@ -346,10 +337,9 @@ export type MemberView = {
   readonly id: string;
   readonly peerAddress: string;
   readonly clientAddress: string;
-  /** The member's role. Absent in older versions, whose members are all voters. */
-  readonly role?: MemberRole;
-  /** Whether the member counts towards a majority. Absent in older versions. */
-  readonly isVoter?: boolean;
+  readonly role: MemberRole;
+  /** Whether the member counts towards a majority. */
+  readonly isVoter: boolean;
   readonly reachable: boolean;
   /** The number of committed entries that the member has not applied. Null if it is unreachable. */
   readonly lag: number | null;

@@ -155,9 +155,10 @@ Deno.test("a client that uses the document gets the responses that it describes"
   const { replica } = harness;
   replica.memberLevels = new Map([["n1", LEVELS.max]]); // some routes need the finished upgrade
   const status = replica.status();
+  const voter = { role: "voter", isVoter: true } as const;
   replica.members = [
-    { id: "n1", peerAddress: "h:1", clientAddress: "h:2", reachable: true, status },
-    { id: "n2", peerAddress: "h:3", clientAddress: "h:4", reachable: false },
+    { id: "n1", ...voter, peerAddress: "h:1", clientAddress: "h:2", reachable: true, status },
+    { id: "n2", ...voter, peerAddress: "h:3", clientAddress: "h:4", reachable: false },
   ];
   const document = await served(harness);
   const judge = new Ajv2020({ strict: false, validateFormats: false });

@@ -227,7 +227,12 @@ Deno.test("Service.ready() confirms leadership once for all concurrent probes", 
 
 Deno.test("Administration.clusterStatus() adds the lag of members, and asks them once for concurrent requests", async () => {
   const { service, replica } = setUp();
-  const address = { peerAddress: "h:1", clientAddress: "h:2" };
+  const address = {
+    peerAddress: "h:1",
+    clientAddress: "h:2",
+    role: "voter",
+    isVoter: true,
+  } as const;
   const status = (id: string, commit: number, applied: number): NodeStatus => ({
     ...replica.status(),
     id,

@@ -3,15 +3,11 @@
 import assert from "node:assert/strict";
 import type { ClusterStatus } from "../../../src/client/mod.ts";
 import { RequestRateHistory, SAMPLE_RETENTION_MS } from "../../../src/apps/ui/overview/samples.ts";
+import { clusterOf, everywhere } from "../../model/diagnosis/support.ts";
 
 /** Two nodes, each of which has had five writes a second. */
 function statusAt(uptimeMs: number): ClusterStatus {
-  const status = {
-    ...{ version: "0.2.0", role: "follower", term: 1, leader: null, commit: 0, applied: 0 },
-    ...{ diskFull: false, uptimeMs, writes: { errors: 0, durations: [uptimeMs / 200] } },
-  };
-  const member = { peerAddress: "", clientAddress: "", reachable: true, lag: 0, status };
-  return { cluster: "c", answeredBy: "a", members: ["a", "b"].map((id) => ({ id, ...member })) };
+  return clusterOf(everywhere({ uptimeMs, writes: { errors: 0, durations: [uptimeMs / 200] } }), 2);
 }
 
 function sampled(timesMs: readonly number[]): RequestRateHistory {

@@ -1,8 +1,8 @@
 /** KevaClient.drain() with real and fake nodes. */
 
 import assert from "node:assert/strict";
-import { createTestCluster, KevaError } from "../../../src/mod.ts";
-import { done, fakeCluster, problem } from "../fake_cluster.ts";
+import { createTestCluster } from "../../../src/mod.ts";
+import { done } from "../fake_cluster.ts";
 import { type Fetch, KevaClient } from "../../../src/client/mod.ts";
 import { silence } from "../real_client.ts";
 
@@ -52,19 +52,6 @@ Deno.test("KevaClient.drain() lets clients and their watches continue at other n
   }
 });
 
-Deno.test("KevaClient.drain() says that an old version cannot be drained", async () => {
-  const members = [{ id: "n1", clientAddress: "n1:380", reachable: true }];
-  const cluster = fakeCluster(
-    Response.json({ cluster: "keva", answeredBy: "n1", members }),
-    problem(404, { code: "routeUnknown", effect: "none" }),
-  );
-  const { fetch } = cluster;
-  const error = await new KevaClient({ endpoints: ["n1:380"], fetch, discover: false }).drain("n1")
-    .then(() => null, (error) => error);
-  assert.ok(error instanceof KevaError);
-  assert.match(`${error.message}. ${error.next}`, /^n1 runs a version .*SIGTERM/);
-});
-
 Deno.test("KevaClient.drain() and endDrain() need only the address of another node", async () => {
   const cluster = await createTestCluster(3);
   try {
@@ -78,22 +65,6 @@ Deno.test("KevaClient.drain() and endDrain() need only the address of another no
   } finally {
     await cluster.close();
   }
-});
-
-Deno.test("KevaClient.drain() asks the node itself while any member is too old to forward", async () => {
-  const members = [1, 2, 3].map((n) => ({
-    id: `n${n}`,
-    clientAddress: `n${n}:3801`,
-    reachable: true,
-    status: n === 3 ? {} : { forwardsDrains: true },
-  }));
-  const urls: string[] = [];
-  const fetch: Fetch = (url) => {
-    urls.push(String(url));
-    return Promise.resolve(done({ answeredBy: "n1", members }));
-  };
-  await new KevaClient({ endpoints: ["balancer:3801"], fetch, discover: false }).endDrain("n2");
-  assert.equal(urls.at(-1), "http://n2:3801/v1/cluster/drain?node=n2");
 });
 
 Deno.test("KevaClient.drain() says so if the endpoint is not Keva", async () => {
@@ -124,7 +95,7 @@ Deno.test("KevaClient.drain() gives its timeout in whole milliseconds", async ()
 });
 
 Deno.test("KevaClient.drain() asks the node itself, with TLS, if the forwarding one stops", async () => {
-  const status = { forwardsDrains: true, certificate: { expiresMs: 1, isRenewed: true } };
+  const status = { certificate: { expiresMs: 1, isRenewed: true } };
   const members = [{ id: "n2", clientAddress: "n2:3801", reachable: true, status }];
   let isDirectOpen = true;
   const fetch: Fetch = (url, init) => {

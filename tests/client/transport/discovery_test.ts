@@ -53,7 +53,11 @@ class FakeNodes {
     const members = this.members.map((id) => ({
       id,
       clientAddress: `${id}:1`,
-      status: { role: id === this.leader ? "leader" : "follower", ...this.reports.get(id) },
+      status: {
+        role: id === this.leader ? "leader" : "follower",
+        linked: this.members,
+        ...this.reports.get(id),
+      },
     }));
     return Response.json({ cluster: "c", answeredBy: name, members });
   }

@@ -6,8 +6,8 @@ import type { ClusterConnectionSettings } from "../../../src/apps/cli/connect/cr
 import { type Fetch, KevaClient } from "../../../src/client/mod.ts";
 import { withCluster } from "../../apps/cli/machines.ts";
 
-for (const isOld of [false, true]) {
-  const nodes = isOld ? "older nodes" : "its nodes";
+for (const isSurveyed of [false, true]) {
+  const nodes = isSurveyed ? "nodes that it knows by their status" : "its nodes";
   Deno.test(`KevaClient leaves ${nodes} for another cluster only at a given endpoint`, () =>
     withCluster((ours) =>
       withCluster(async (other) => {
@@ -16,9 +16,11 @@ for (const isOld of [false, true]) {
           const { hostname, pathname } = new URL(String(input));
           const cluster = hosts.get(hostname);
           if (cluster === undefined) throw new TypeError("client error (Connect): refused");
-          if (!isOld && pathname.endsWith("/status")) return new Response(null, { status: 403 });
+          if (!isSurveyed && pathname.endsWith("/status")) {
+            return new Response(null, { status: 403 });
+          }
           const response = await cluster.node(hostname).fetch(input, init);
-          const lacksOrigin = isOld && cluster === ours && pathname.endsWith("/endpoints");
+          const lacksOrigin = isSurveyed && cluster === ours && pathname.endsWith("/endpoints");
           return lacksOrigin
             ? Response.json({ ...await response.json(), origin: undefined })
             : response;

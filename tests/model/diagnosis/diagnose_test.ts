@@ -39,7 +39,14 @@ const LIMITS: readonly (readonly [finding: string, Change, harmless: Change])[] 
   ["warning diskLow", { dataBytes: 40 * GIB + 1 }, { dataBytes: 40 * GIB }],
   ["warning diskLow", { dataBytes: 41 * GIB }, {
     dataBytes: 41 * GIB,
-    history: { oldestRevision: 0, sizeBytes: 0, fileBytes: GIB },
+    history: {
+      oldestRevision: 0,
+      sizeBytes: 0,
+      limitBytes: GIB,
+      periodMs: 0,
+      fileBytes: GIB,
+      endedBy: "start",
+    },
   }],
   ["critical diskFull", { diskFull: true, diskFreeBytes: 0 }, {}],
   [
@@ -111,8 +118,7 @@ Deno.test("diagnose: the quota is a warning, then critical, and names the smalle
 Deno.test("diagnose: a full quota names what limits it, the disk or the memory", () => {
   const findingOf = (n1: object, n2: object) => diagnose(clusterOf({ n1, n2 })).findings[0];
   const data = { usedBytes: 900, quotaBytes: 1_000 };
-  assert.match(findingOf({ ...data, level: 4 }, {})?.fix ?? "", /larger disks/);
-  assert.match(findingOf({ ...data, level: 3 }, {})?.fix ?? "", /more memory/);
+  assert.match(findingOf(data, {})?.fix ?? "", /larger disks/);
   const keys = findingOf({ usedKeyBytes: 995, keyQuotaBytes: 1_000 }, { ownKeyQuotaBytes: 1_000 });
   assert.deepEqual([keys?.kind, keys?.severity, keys?.nodes], ["quota", "critical", ["n2"]]);
   assert.match(`${keys?.problem} ${keys?.fix}`, /^the keys take .* more memory/);
@@ -140,16 +146,6 @@ Deno.test("diagnose: a node that catches up by a snapshot is named, also with li
   };
   assert.match(problemAt(2 ** 20), /^n2 .* has received 1 MiB of a snapshot of 1 GiB$/);
   assert.match(problemAt(2 ** 30), /^n2 .* is loading a snapshot of 1 GiB$/);
-});
-
-Deno.test("diagnose: nodes of the first release report little, which is no problem", () => {
-  const cluster = clusterOf();
-  const members = cluster.members.map((member) => ({
-    ...member,
-    status: { role: member.status?.role ?? "", term: 2, leader: "n1", diskFull: false },
-  }));
-  assert.equal(found({ ...cluster, members }), "hint noBackups");
-  assert.deepEqual(diagnose({ ...cluster, members }).links[0]?.state, "unknown");
 });
 
 Deno.test("diagnose: a failure is critical when the next one would stop writes", () => {
@@ -303,11 +299,6 @@ Deno.test("diagnose: backups", () => {
       wanted,
     );
   }
-  assert.equal(
-    found(clusterOf({ ...everywhere({ backup: sound }), n3: aged(0) })),
-    "",
-    "an older node",
-  );
   const silent = clusterOf(everywhere({ backup: { ...sound, accessProblem: "no answer" } }));
   assert.match(diagnose(silent).findings[0]?.fix ?? "", /the network/);
   const failed = { ...sound, problem: "denied" };
@@ -336,8 +327,8 @@ Deno.test("diagnose: backups", () => {
 });
 
 Deno.test("diagnose: upgrades, and the number of voters", () => {
-  const begun = everywhere({ level: 2 });
-  assert.equal(found(clusterOf({ ...begun, n3: { level: 2, levelMax: 2 } })), "warning upgrade n3");
+  const begun = everywhere({ level: 4 });
+  assert.equal(found(clusterOf({ ...begun, n3: { level: 4, levelMax: 4 } })), "warning upgrade n3");
   assert.equal(commandOf(clusterOf(begun)), "keva upgrade finish");
   assert.deepEqual(
     [1, 2, 3, 4].map((size) => found(clusterOf({}, size))),
@@ -502,7 +493,7 @@ Deno.test("diagnose: a name of the cluster must be in http.hosts of every node",
   );
   assert.match(withHosts(["lb", "a"], ["b"], ["c"]), /^hint httpHosts n2 n3/);
   assert.equal(withHosts(["n1"], ["n1"], []), "", "a member's name leads to no other");
-  assert.equal(withHosts(["lb"], ["lb"]), "", "an older node does not report the setting");
+  assert.equal(withHosts(["lb"], ["lb"]), "", "a starting node does not report the setting");
 });
 
 Deno.test("diagnose: the advice allows for maintenance that is under way", () => {

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { ClusterHealthSummary } from "../../../src/apps/cli/commands/status.ts";
-import type { ClusterStatus } from "../../../src/client/mod.ts";
 import { diagnose } from "../../../src/model/diagnosis/mod.ts";
 import type { HistoryStatus } from "../../../src/model/wire/mod.ts";
 import { type Change, clusterOf, everywhere, GIB, NOW_MS } from "./support.ts";
@@ -11,13 +10,13 @@ const HOUR_MS = 3_600_000;
 
 function reach(hours: number, fields: Partial<HistoryStatus> = {}): Change {
   const start = { oldestRevision: 90 - hours, sinceMs: NOW_MS - hours * HOUR_MS };
-  return {
-    history: { ...start, sizeBytes: GIB, limitBytes: GIB, periodMs: 24 * HOUR_MS, ...fields },
-  };
+  const limits = { limitBytes: GIB, periodMs: 24 * HOUR_MS };
+  const sizes = { sizeBytes: GIB, fileBytes: GIB };
+  return { history: { ...start, ...limits, ...sizes, endedBy: "start", ...fields } };
 }
 
 function notes(changes: Record<string, Change>): string[] {
-  return new ClusterHealthSummary(clusterOf(changes) as ClusterStatus).notes.filter((note) =>
+  return new ClusterHealthSummary(clusterOf(changes)).notes.filter((note) =>
     note.includes("history")
   );
 }
@@ -32,7 +31,6 @@ Deno.test("a short history is a warning only if its size or the disk has cut it"
   for (const endedBy of ["start", "age", "erasure", "damage"] as const) {
     assert.equal(found(reach(0, { endedBy })), "");
   }
-  assert.equal(found({ history: { oldestRevision: 9, sinceMs: NOW_MS, sizeBytes: 0 } }), "");
   assert.equal(found(reach(0, { endedBy: "space", isFetching: true })), "hint historyFetching");
 });
 

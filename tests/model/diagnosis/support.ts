@@ -14,15 +14,16 @@ export function clusterOf(changes: Record<string, Change | null> = {}, size = 3)
   const ids = Array.from({ length: size }, (_, at) => `n${at + 1}`);
   const members = ids.map((id, at): Member => {
     const host = `10.0.0.${at + 1}`;
-    const listed = { id, peerAddress: `${host}:3811`, clientAddress: `${host}:3801` };
+    const addresses = { peerAddress: `${host}:3811`, clientAddress: `${host}:3801` };
+    const listed = { id, ...addresses, role: "voter", isVoter: true } as const;
     if (changes[id] === null) return { ...listed, reachable: false, lag: null };
     const others = ids.filter((other) => other !== id && changes[other] !== null);
     const status = {
       role: at === 0 ? "leader" : "follower",
       term: 2,
       leader: "n1",
-      level: 3,
-      levelMax: 3,
+      level: 5,
+      levelMax: 5,
       commit: 100,
       applied: 100,
       uptimeMs: 600_000,

@@ -193,7 +193,7 @@ async function removalOrder(client: KevaClient, names: readonly string[]): Promi
   const known = [...members.map(({ id }) => id), ...invitations.map(({ name }) => name)];
   // Names that are not listed go first, so that a mistyped one fails before anything is changed.
   for (const name of names) if (!known.includes(name)) await client.removeMember(name);
-  const left = members.filter(({ id, isVoter }) => isVoter !== false && !names.includes(id));
+  const left = members.filter(({ id, isVoter }) => isVoter && !names.includes(id));
   const down = left.filter(({ reachable }) => !reachable).map(({ id }) => id);
   if (left.length === 0) throw new CommandError("no voter would be left; nothing was changed");
   if (2 * down.length >= left.length) {

@@ -19,7 +19,6 @@ import {
   historyReaches,
   roleText,
   upgradeState,
-  versionOf,
 } from "../../../model/diagnosis/mod.ts";
 import type { Context } from "../context.ts";
 import { connectTo, resolveConnectionSettings } from "../connect/connect.ts";
@@ -78,10 +77,10 @@ export function statusCommand(context: Context) {
 function describe(status: ClusterStatus, assessment: ClusterHealthSummary): string {
   const heading = "NODE VERSION ROLE TERM COMMIT APPLIED LAG FSYNC DELAY LEADER REACHABLE CLIENTS";
   const rows = status.members.map((member) => {
-    const { role, term, commit, applied, fsyncP99Ms, loopDelayP99Ms, leader } = member.status ?? {};
+    const { version, role, term, commit, applied, fsyncP99Ms, loopDelayP99Ms, leader } =
+      member.status ?? {};
     const [fsync, delay] = [milliseconds(fsyncP99Ms), milliseconds(loopDelayP99Ms)];
-    const shownRole = member.isVoter === false ? roleText(member.role) : role;
-    const version = versionOf(member);
+    const shownRole = member.isVoter ? role : roleText(member.role);
     const cells = [version, shownRole, term, commit, applied, member.lag, fsync, delay, leader];
     const reachable = member.reachable ? "yes" : "no";
     return [
@@ -101,9 +100,8 @@ function describe(status: ClusterStatus, assessment: ClusterHealthSummary): stri
     assessment.notes.map((note) => `\n${note}\n`).join("");
 }
 
-/** Formats a duration. Undefined if it is missing, as in the answer of another version. */
-function milliseconds(value: unknown): string | undefined {
-  return typeof value === "number" ? `${value.toFixed(1)} ms` : undefined;
+function milliseconds(value: number | undefined): string | undefined {
+  return value === undefined ? undefined : `${value.toFixed(1)} ms`;
 }
 
 function summary({ members }: ClusterStatus, leader: string): string {
@@ -157,7 +155,7 @@ export class ClusterHealthSummary {
       !failed.includes(id) || status?.acceptsDeletes
     );
     const awaited = members.filter(({ id, isVoter, status }) =>
-      isVoter !== false && status?.incomingSnapshot !== undefined && !failed.includes(id)
+      isVoter && status?.incomingSnapshot !== undefined && !failed.includes(id)
     );
     const isAnyLate = findings.some(({ kind }) => kind === "answerLate");
     const rest = 2 * (failed.length + awaited.length) >= voters

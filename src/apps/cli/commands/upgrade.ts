@@ -3,7 +3,7 @@
 import { Argument } from "@commander-js/extra-typings";
 import { printableText } from "../../../base/mod.ts";
 import type { ClusterStatus } from "../../../client/mod.ts";
-import { upgradeState, versionOf } from "../../../model/diagnosis/mod.ts";
+import { upgradeState } from "../../../model/diagnosis/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
 import { terminalSafeJson } from "../../common/mod.ts";
@@ -45,25 +45,23 @@ export function upgradeCommand(context: Context) {
 }
 
 function versionsJson({ cluster, members }: ClusterStatus): string {
-  const { level = null, nextStep = null } = upgradeState(members);
-  const nodes = members.map((member) => ({
-    id: member.id,
-    version: versionOf(member) ?? null,
-    levelMax: member.status === undefined ? null : member.status.levelMax ?? 1,
+  const { level, nextStep = null } = upgradeState(members);
+  const nodes = members.map(({ id, status }) => ({
+    id,
+    version: status?.version ?? null,
+    levelMax: status?.levelMax ?? null,
   }));
   return terminalSafeJson({ cluster, level, nextStep, nodes });
 }
 
 function describe({ cluster, members }: ClusterStatus): string {
-  const rows = members.map((member) => [
-    member.id,
-    versionOf(member) ?? "-",
-    member.status === undefined ? "-" : String(member.status.levelMax ?? 1),
-  ]);
+  const rows = members.map((
+    { id, status },
+  ) => [id, status?.version ?? "-", String(status?.levelMax ?? "-")]);
   const { level, nextStep } = upgradeState(members);
   const isUnknown = members.some(({ status }) => status === undefined);
   const doubt = isUnknown ? " Nodes that have not answered may have another version." : "";
-  const isMixed = new Set(members.flatMap((member) => versionOf(member) ?? [])).size > 1;
+  const isMixed = new Set(members.flatMap(({ status }) => status?.version ?? [])).size > 1;
   const rest = isMixed
     ? "The nodes have different versions. Start them all with the one that you want to keep."
     : `There is no upgrade to finish.${doubt}`;

@@ -35,7 +35,7 @@ export function usageCommand(context: Context) {
       const gaps: string[] = [];
       const nodes = members.flatMap(({ id, status }) => {
         if (status?.pools !== undefined) return [{ id, pools: status.pools }];
-        gaps.push(`${id} ${status ? "is too old to report this" : "does not answer"}`);
+        gaps.push(`${id} ${status ? "has not reported its pools" : "does not answer"}`);
         return [];
       });
       // The pools are wanted most when the cluster is in trouble, so they are shown regardless.

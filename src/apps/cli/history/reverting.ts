@@ -110,7 +110,7 @@ export async function revertFromBackup(
   const visit = async (one: Difference) => {
     if (await preview.add(one) && !dryRun) await held.add(one);
   };
-  const origin = await originOf(client);
+  const { origin } = await client.endpoints();
   const { since, until, isPlace } = await runInterruptibly(
     context,
     "nothing was changed",
@@ -128,16 +128,6 @@ export async function revertFromBackup(
   await checkNoFolder(shown);
   await checkKnown(shown);
   if (hasWork(shown)) await writeHeld(shown);
-}
-
-/** The ID of the cluster. Nodes before 0.4.0 do not tell it. */
-async function originOf(client: KevaClient): Promise<string | undefined> {
-  try {
-    return (await client.endpoints()).origin;
-  } catch (error) {
-    if (error instanceof KevaError && error.status === 404) return undefined;
-    throw error;
-  }
 }
 
 /**
@@ -306,9 +296,6 @@ async function keepSource(shown: Shown): Promise<void> {
 }
 
 function afterConflictText({ target, span }: Shown): string {
-  if (span.conflicts === "skip" || span.conflicts === "overwrite") {
-    return "this node is too old for --conflicts, so upgrade it or revert fewer keys";
-  }
   const command = (conflicts: RevertSpan["conflicts"]) =>
     revertCommandText(target, { ...span, conflicts });
   return `to leave such keys alone: ${command("skip")}\n` +

@@ -54,8 +54,8 @@ export async function readRevertPlan(
   if (!from.ok) return `"${form.from}" ${from.error}.`;
   const since = await client.revision({ at: to.value, signal, timeoutMs: TIMEOUT_MS });
   const until = await client.revision({ at: from.value, signal, timeoutMs: TIMEOUT_MS });
-  const room = await client.historyRoom({ signal }).catch(() => undefined);
-  const asJob = room?.hasJobs ? jobFrom(crypto.getRandomValues(new Uint8Array(4))) : undefined;
+  const room = await client.historyRoom({ signal });
+  const asJob = room.hasJobs ? jobFrom(crypto.getRandomValues(new Uint8Array(4))) : undefined;
   const request = {
     ...form.job && { job: form.job },
     asJob,

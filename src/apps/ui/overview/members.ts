@@ -68,7 +68,7 @@ export function peerLinksForDisplay(
   });
 }
 
-function roleOf({ role = "voter", status }: MemberStatus, isLeader: boolean): string {
+function roleOf({ role, status }: MemberStatus, isLeader: boolean): string {
   if (isLeader) return "leader";
   if (status?.drained === true) return "drained";
   if (role === "spare") return "learner";

@@ -7,7 +7,7 @@ import { countText, reachText, roundedText } from "../common/format.ts";
 import { StatusIcon, TableHead } from "../common/parts.tsx";
 import type { DisplayedMember } from "./members.ts";
 
-/** The cell of each column. It is empty if the node is down, or too old to report the figure. */
+/** The cell of each column. It is empty if the node is down, or does not report the figure. */
 const COLUMNS: Readonly<Record<string, (member: DisplayedMember) => ComponentChildren>> = {
   State: ({ tone, state }) => (
     <span class="state">

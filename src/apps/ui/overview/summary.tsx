@@ -27,7 +27,7 @@ export function Summary({ source, members, diagnosis }: Props): VNode {
   const newest = statuses.toSorted((a, b) => b.applied - a.applied)[0];
   const facts = {
     Leader: diagnosis.leader ?? "none",
-    Keys: newest?.items === undefined ? undefined : countText(newest.items),
+    Keys: newest && countText(newest.items),
     Revision: newest && countText(newest.applied),
     Version: [...new Set(statuses.map(({ version }) => version))].sort().join(", "),
     History: reachText(commonReach(historyReaches(members))),

@@ -41,7 +41,14 @@ Deno.test("Administration.finishUpgrade() names the members that are older or aw
 
 Deno.test("Administration.finishUpgrade() reports members that have not applied it, and failures", async () => {
   const { replica, finish } = clusterOf(2, 2);
-  replica.members = [{ id: "n2", peerAddress: "", clientAddress: "", reachable: false }];
+  replica.members = [{
+    id: "n2",
+    peerAddress: "",
+    clientAddress: "",
+    role: "voter",
+    isVoter: true,
+    reachable: false,
+  }];
   assert.deepEqual(await finish(), { ok: true, value: { level: 2, pending: ["n2"] } });
   const failing = clusterOf(2);
   failing.replica.recordsFull = true;

@@ -166,6 +166,8 @@ Deno.test("Policies.add() waits for the members that can be reached", async () =
     id,
     peerAddress: "",
     clientAddress: "",
+    role: "voter",
+    isVoter: true,
     reachable: applied !== null,
     ...applied !== null && { status: { ...replica.status(), applied } },
   });

@@ -125,6 +125,8 @@ Deno.test("Tokens.revoke() waits at most a second for the members that can be re
     id,
     peerAddress: "",
     clientAddress: "",
+    role: "voter",
+    isVoter: true,
     reachable: applied !== null,
     ...applied !== null && { status: { ...replica.status(), applied } },
   });

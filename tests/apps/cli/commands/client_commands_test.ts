@@ -290,7 +290,12 @@ Deno.test("token create prints only the token to standard output, and lists node
   assert.match(stderr, /cannot be shown again\nkeva: n3 has not confirmed/);
   assert.equal(`${call?.method} ${call?.url}`, "POST http://localhost:380/v1/tokens");
   const body = new TextDecoder().decode(call?.body ?? new Uint8Array());
-  assert.deepEqual(JSON.parse(body), { name: "ci", roles: ["a", "b"] });
+  assert.deepEqual(JSON.parse(body), {
+    name: "ci",
+    roles: ["a", "b"],
+    prefixes: [],
+    readOnly: false,
+  });
 });
 
 Deno.test("token list shows names, ids, roles and age, but no secrets", async () => {

@@ -46,7 +46,7 @@ Deno.test("commands within the advice of doctor and status name the cluster", as
   const down = clusterOf({ n3: null });
   const { stdout } = await doctor((id) => id === "n3" ? "refused" : down, ...ONCE);
   assert.match(stdout, /"keva member replace n3 --endpoints 10.0.0.1:3801"/);
-  for (const answer of [down, clusterOf(everywhere({ level: 2 }))]) {
+  for (const answer of [down, clusterOf(everywhere({ level: 4 }))]) {
     const cluster = fakeCluster(Response.json(answer));
     const said = await keva(["status"], { cluster, env: { KEVA_ENDPOINTS: "a:1" } });
     assert.match(said.stdout + said.stderr, /(replace n3|upgrade finish) --endpoints a:1"/);
@@ -54,7 +54,7 @@ Deno.test("commands within the advice of doctor and status name the cluster", as
 });
 
 Deno.test("doctor prints cause and fix, with its own endpoints but without its token", async () => {
-  const cluster = clusterOf({ ...everywhere({ level: 2 }), n2: { level: 2, diskFreeBytes: GIB } });
+  const cluster = clusterOf({ ...everywhere({ level: 4 }), n2: { level: 4, diskFreeBytes: GIB } });
   const { exit, stdout } = await doctor(() => cluster, ...ONCE, "--token", "keva_secret");
   assert.equal(exit, 1);
   assert.equal(
@@ -68,7 +68,7 @@ WARNING: the disk of n2 is nearly full, and 1 more.
            df -h /var/lib/keva  # on n2
 
 [warning] an upgrade is not finished
-  Cause: The cluster still has format version 2, so it cannot use what the new version adds.
+  Cause: The cluster still has format version 4, so it cannot use what the new version adds.
   Fix:   All nodes have the new version. They cannot return to the old one after this:
            keva upgrade finish --endpoints http://10.0.0.1:3801
 `,
@@ -104,7 +104,13 @@ Deno.test("doctor names expired certificates, also if they keep it from asking",
 });
 
 Deno.test("doctor finds the leader although its first node is cut off", async () => {
-  const lonely = { role: "candidate", leader: null, linked: [], linksTo: [], linksFrom: [] };
+  const lonely = {
+    role: "candidate",
+    leader: null,
+    linked: [],
+    linksTo: [],
+    linksFrom: [],
+  } as const;
   const answer: Answer = (id) =>
     id === "n1"
       ? clusterOf({ n1: lonely, n2: null, n3: null })

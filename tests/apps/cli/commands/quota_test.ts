@@ -113,5 +113,8 @@ Deno.test("usage shows what it can get, and names what is left out", async () =>
     stdout,
     /^NODE .*\nn2 +bodies +4 KiB +8 KiB +0 +7 +\\\S+: 2 KiB, the address 10.0.0.9: 1 KiB, 2 more\n$/,
   );
-  assert.match(stderr, /n1 is too old.*\n.*n3 does not answer\n.*quotas of prefixes are left out/);
+  assert.match(
+    stderr,
+    /n1 has not reported.*\n.*n3 does not answer\n.*quotas of prefixes are left out/,
+  );
 });

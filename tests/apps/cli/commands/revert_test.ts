@@ -266,17 +266,27 @@ Deno.test("a revert in parts does not begin if a later change is in its way", ()
       assert.equal(await itemsOf(client), "app/e=later");
     })));
 
-Deno.test("on an older node, the undo of an import says so if others have written meanwhile", () =>
+Deno.test("without a job, the undo of an import says so if others have written meanwhile", () =>
   withKeva(async (keva, client) => {
     const stdin = '{"key":"a","value":"1"}\n{"key":"b","value":"1"}\n';
+    const room = { ...await client.historyRoom(), hasJobs: false };
     const intercept = (url: string) =>
       url.includes("/room")
-        ? problem(404, "routeUnknown")
+        ? Response.json(room)
         : url.includes("/key/b")
         ? client.put("other", "1").then(() => undefined)
         : undefined;
     const { stderr } = await keva("import --parallel 1", { stdin, intercept });
     assert.match(stderr, /^to undo revisions \d+ to \d+, including what others changed/);
+  }));
+
+Deno.test("a deletion that cannot plan its undo on a node that is too old changes nothing", () =>
+  withKeva(async (keva, client) => {
+    await client.put("app/a", "1");
+    const intercept = (url: string) =>
+      url.includes("/room") ? problem(404, "routeUnknown") : undefined;
+    assert.match((await keva("delete --prefix app/", { intercept })).stderr, /may be too old/);
+    assert.equal(await itemsOf(client), "app/a=1");
   }));
 
 Deno.test("an import leaves out expired items, and their keys alone", () =>
@@ -373,21 +383,6 @@ Deno.test("the printed undo lists and keeps later writes, which can be overwritt
     assert.match(await itemsOf(client), /^app\/a=registered app\/b=old /);
     await keva(`${overwrite} --leased`);
     assert.equal(await itemsOf(client), "app/a=old app/b=old app/c=old app/d=old app/e=new");
-  }));
-
-Deno.test("the printed undo works on a node that does not know conflicts, if there is none", () =>
-  withKeva(async (keva, client) => {
-    for (const key of "ab") await client.put(`app/${key}`, "old");
-    const undo = `${commandIn(await keva("delete --prefix app/"))} --yes`;
-    const intercept = (url: string) =>
-      url.includes("conflicts") ? problem(400, "parameterUnknown") : undefined;
-    await client.put("app/a", "later");
-    assert.match(
-      (await keva(undo, { intercept })).stderr,
-      /nothing was changed; this node is too old/,
-    );
-    await client.put("app/a", "old");
-    assert.match((await keva(undo, { intercept })).stdout, /Reverted 1 key/);
   }));
 
 Deno.test("a revert in parts shows its progress on a terminal", () =>

@@ -7,6 +7,7 @@ import { privateKeyPem, publicKeyLine } from "../../../../src/model/keys/mod.ts"
 import { MemoryDisk } from "../../../../src/server/memory/mod.ts";
 import { ed25519, systemClock } from "../../../../src/server/platform/mod.ts";
 import { type Context, run } from "../../../../src/apps/cli/mod.ts";
+import { clusterOf } from "../../../model/diagnosis/support.ts";
 import { keva, world, type WorldOptions } from "../fake_context.ts";
 import { done, fakeCluster } from "../../../client/fake_cluster.ts";
 
@@ -145,14 +146,14 @@ Deno.test("empty paths, and new ones with control characters, are refused", asyn
 
 Deno.test("a short address in --endpoints is used only for this machine", async () => {
   const get = (endpoint: string) =>
-    keva(["status", "--json", "-e", endpoint], { cluster: fakeCluster(Response.json(STATUS)) });
+    keva(["status", "--json", "-e", endpoint], {
+      cluster: fakeCluster(Response.json(clusterOf())),
+    });
   assert.equal((await get("127.1:3801")).stderr, "");
   const { exit, stderr } = await get("10.1:3801");
   assert.equal(exit, 2);
   assert.match(stderr, /"10.1:3801" is not an endpoint/);
 });
-
-const STATUS = { members: [{ id: "host1", reachable: true, status: { role: "leader" } }] };
 
 const OWN = ed25519.publicKey(privateKeyPem(new Uint8Array(32).fill(1)));
 const line = (bytes: Uint8Array, comment: string) => `${publicKeyLine({ bytes, comment })}\n`;

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import type { ClusterStatus, MemberStatus } from "../../../../src/client/mod.ts";
+import type { NodeStatus } from "../../../../src/model/wire/mod.ts";
 import { fakeCluster } from "../../../client/fake_cluster.ts";
 import { keva } from "../fake_context.ts";
 
@@ -10,13 +11,18 @@ function member(number: number, role: string | null, fields: object = {}): Membe
     id: `host${number}`,
     peerAddress: `127.0.0.1:381${number}`,
     clientAddress: `127.0.0.1:380${number}`,
+    role: "voter",
+    isVoter: true,
     reachable: role !== null,
     lag: role === null ? null : number - 1,
-  };
+  } as const;
   if (role === null) return base;
   const leader = role === "candidate" ? null : "host1";
   const status = {
     version: "1.2.3",
+    level: 5,
+    levelMax: 5,
+    uptimeMs: 0,
     role,
     term: 3,
     leader,
@@ -27,10 +33,14 @@ function member(number: number, role: string | null, fields: object = {}): Membe
     loopDelayP99Ms: number,
     ...fields,
   };
-  return { ...base, status };
+  return { ...base, status: status as NodeStatus };
 }
 
-async function status(members: MemberStatus[], ...args: string[]) {
+async function status(given: MemberStatus[], ...args: string[]) {
+  const linked = given.filter(({ reachable }) => reachable).map(({ id }) => id);
+  const members = given.map((one) =>
+    one.status ? { ...one, status: { ...one.status, linked: one.status.linked ?? linked } } : one
+  );
   const answer: ClusterStatus = { cluster: "keva", answeredBy: "host1", members };
   const cluster = fakeCluster(Response.json(answer));
   return { answer, ...await keva(["status", ...args], { cluster }) };
@@ -44,7 +54,7 @@ Deno.test("status shows all nodes, and exits with 0 if all are up", async () => 
   assert.equal(
     stdout,
     `\
-Cluster keva (format version 1), as host1 sees it:
+Cluster keva (format version 5), as host1 sees it:
 
 NODE   VERSION  ROLE      TERM  COMMIT  APPLIED  LAG   FSYNC   DELAY  LEADER  REACHABLE  CLIENTS
 host1  1.2.3    leader       3     120      120    0  1.3 ms  1.0 ms  host1   yes        127.0.0.1:3801
@@ -72,16 +82,6 @@ Deno.test("status shows - for unknown values of an unreachable node", async () =
     "keva: host3 (127.0.0.1:3813) cannot be reached; writes still work, but would stop if one more " +
       "node failed\n",
   );
-});
-
-Deno.test("status accepts answers of other versions, with fields missing", async () => {
-  const older = { fsyncP99Ms: undefined, loopDelayP99Ms: "soon" };
-  const { exit, stdout } = await status([member(1, "leader"), member(2, "follower", older)]);
-  assert.equal(exit, 0);
-  const cells = stdout.split("\n").filter((line) => line.startsWith("host")).map((line) =>
-    line.split(/ {2,}/).slice(7, 9)
-  );
-  assert.deepEqual(cells, [["1.3 ms", "1.0 ms"], ["-", "-"]]);
 });
 
 Deno.test("status reports clocks that were set, and clocks that differ", async () => {
@@ -144,18 +144,10 @@ Deno.test("status reports nodes that were drained, and data that was wrong", asy
   ]);
 });
 
-Deno.test("status tells the two releases 0.1.0 apart", async () => {
-  const { stdout } = await status([
-    member(1, "leader", { version: "0.1.0" }),
-    member(2, "follower", { version: "0.1.0", level: 1, levelMax: 2 }),
-    member(3, "follower", { version: "0.2.0", level: 1, levelMax: 3 }),
-  ]);
-  const rows = stdout.split("\n").filter((line) => /^host\d {2}/.test(line));
-  assert.deepEqual(rows.map((row) => row.split(/ +/)[1]), [
-    "0.1.0+level1",
-    "0.1.0+level2",
-    "0.2.0",
-  ]);
+Deno.test("status refuses to judge a cluster with a node before 0.4.0", async () => {
+  const { exit, stdout, stderr } = await status([member(1, "leader", { version: "0.3.0" })]);
+  assert.deepEqual([exit, stdout], [1, ""]);
+  assert.match(stderr, /host1 runs Keva 0\.3\.0, but this client needs 0\.4\.0 or later/);
 });
 
 Deno.test("status shows planned outages and failing seeds, and exits with 0", async () => {
@@ -211,7 +203,7 @@ const ADVICE: Record<string, [members: MemberStatus[], advice: string]> = {
     "nodes had different data at entry 2048, and no majority had the same; " +
     'see "A node has wrong data" in docs/runbooks.md',
   ],
-  "a node of an older version knows no leader": [
+  "a node knows no leader": [
     [member(1, "leader"), member(2, "follower"), member(3, "candidate", { trouble: "no key" })],
     "host3 is cut off from the leader host1: no key; writes still work, but would stop if one more " +
     "node failed",

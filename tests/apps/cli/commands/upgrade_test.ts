@@ -1,34 +1,16 @@
 /** The output of `keva upgrade`, and what `keva status` says during an upgrade. */
 
 import assert from "node:assert/strict";
-import type { MemberStatus } from "../../../../src/client/mod.ts";
 import { fakeCluster, problem } from "../../../client/fake_cluster.ts";
+import { clusterOf } from "../../../model/diagnosis/support.ts";
 import { keva } from "../fake_context.ts";
 
-function member(number: number, versions: object | null): MemberStatus {
-  const place = {
-    id: `host${number}`,
-    peerAddress: `host${number}:381`,
-    clientAddress: `host${number}:380`,
-  };
-  if (versions === null) return { ...place, reachable: false, lag: null };
-  const role = number === 1 ? "leader" : "follower";
-  const state = { term: 1, leader: "host1", commit: 9, applied: 9, diskFull: false };
-  return {
-    ...place,
-    reachable: true,
-    lag: 0,
-    status: { version: "1.0.0", role, ...state, ...versions },
-  };
-}
-
-const OLD = {};
-const NEW = { version: "1.1.0", level: 1, levelMax: 2 };
-const FINISHED = { version: "1.1.0", level: 2, levelMax: 2 };
+const OLD = { version: "1.0.0", level: 4, levelMax: 4 };
+const NEW = { version: "1.1.0", level: 4, levelMax: 5 };
+const FINISHED = { version: "1.1.0", level: 5, levelMax: 5 };
 
 async function upgrade(...versions: (object | null)[]) {
-  const members = versions.map((each, at) => member(at + 1, each));
-  const answer = { cluster: "shop", answeredBy: "host1", members };
+  const answer = clusterOf(Object.fromEntries(versions.map((each, at) => [`n${at + 1}`, each])));
   const run = async (command: string) =>
     (await keva([command], { cluster: fakeCluster(Response.json(answer)) })).stdout;
   return { upgrade: await run("upgrade"), status: await run("status") };
@@ -39,31 +21,31 @@ Deno.test("upgrade shows the version of each node and the next step", async () =
   assert.equal(
     text,
     `\
-Cluster shop has format version 1.
+Cluster shop has format version 4.
 
-NODE   VERSION  FORMAT
-host1  1.1.0         2
-host2  1.0.0         1
-host3  -             -
+NODE  VERSION  FORMAT
+n1    1.1.0         5
+n2    1.0.0         4
+n3    -             -
 
-An upgrade is under way. Start host2 and host3 with the new version, then run "keva upgrade finish".
+An upgrade is under way. Start n2 and n3 with the new version, then run "keva upgrade finish".
 `,
   );
 });
 
 Deno.test("upgrade and status show the same next step", async () => {
   const table: [versions: (object | null)[], level: number, nextStep: RegExp | null][] = [
-    [[OLD, OLD, OLD], 1, null],
-    [[NEW, OLD, NEW], 1, /Start host2 with the new version/],
-    [[NEW, NEW, NEW], 1, /All nodes have the new version\. Run "keva upgrade finish"/],
-    [[FINISHED, FINISHED, NEW], 2, null],
-    [[FINISHED, FINISHED, null], 2, null],
+    [[OLD, OLD, OLD], 4, null],
+    [[NEW, OLD, NEW], 4, /Start n2 with the new version/],
+    [[NEW, NEW, NEW], 4, /All nodes have the new version\. Run "keva upgrade finish"/],
+    [[FINISHED, FINISHED, NEW], 5, null],
+    [[FINISHED, FINISHED, null], 5, null],
   ];
   for (const [versions, level, nextStep] of table) {
     const texts = await upgrade(...versions);
     assert.match(
       texts.status,
-      new RegExp(`^Cluster shop \\(format version ${level}\\), as host1 sees it:`),
+      new RegExp(`^Cluster shop \\(format version ${level}\\), as n1 sees it:`),
     );
     assert.match(texts.upgrade, new RegExp(`^Cluster shop has format version ${level}\\.`));
     assert.match(texts.upgrade, nextStep ?? /There is no upgrade to finish\./);
@@ -78,12 +60,12 @@ Deno.test("upgrade names the next step also between versions with the same forma
 });
 
 Deno.test("upgrade finish says what it has done, and who has not confirmed it", async () => {
-  const cluster = fakeCluster(Response.json({ level: 2, pending: ["host3"] }));
+  const cluster = fakeCluster(Response.json({ level: 5, pending: ["n3"] }));
   const { exit, stdout, stderr } = await keva(["upgrade", "finish"], { cluster });
   assert.deepEqual([exit, stdout, stderr], [
     0,
-    "The upgrade is finished: the cluster has format version 2.\n",
-    "keva: host3 has not confirmed this yet\n",
+    "The upgrade is finished: the cluster has format version 5.\n",
+    "keva: n3 has not confirmed this yet\n",
   ]);
   const { method, url } = cluster.calls[0] as { method: string; url: string };
   assert.deepEqual([method, new URL(url).pathname], ["POST", "/v1/upgrade/finish"]);
@@ -93,12 +75,12 @@ Deno.test("upgrade finish prints why it is refused", async () => {
   const refused = problem(409, {
     code: "upgradeIncomplete",
     effect: "none",
-    detail: "host2 cannot be reached, and may be older.",
+    detail: "n2 cannot be reached, and may be older.",
     next: "Start all nodes with the new version, then finish the upgrade again.",
   });
   const { exit, stderr } = await keva(["upgrade", "finish"], { cluster: fakeCluster(refused) });
   assert.equal(exit, 1);
-  assert.match(stderr, /^keva: host2 cannot be reached, .* Start all nodes with the new version/);
+  assert.match(stderr, /^keva: n2 cannot be reached, .* Start all nodes with the new version/);
   const wrong = await keva(["upgrade", "finnish"], { cluster: fakeCluster() });
   assert.equal(wrong.exit, 2);
 });
