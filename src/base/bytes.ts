@@ -505,3 +505,13 @@ export function decode<T>(bytes: Uint8Array, read: (reader: ByteReader) => T): R
     throw error;
   }
 }
+
+/** Parses a JSON object. Invalid JSON and other values give an empty one. */
+export function jsonObjectOf(bytes: Uint8Array): Readonly<Record<string, unknown>> {
+  try {
+    const value = JSON.parse(decoder.decode(bytes));
+    return typeof value === "object" && value !== null ? value : {};
+  } catch {
+    return {};
+  }
+}

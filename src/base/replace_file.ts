@@ -49,5 +49,5 @@ export async function replaceFileEvenIfFull(
 
 /** The name for a file that is not complete. It is random, so that it is no file of the user. */
 export function unfinishedPath(random: Random, path: string): string {
-  return `${path}.new-${random.bytes(4).toHex()}`;
+  return `${path}.${random.bytes(4).toHex()}.new`;
 }

@@ -4,7 +4,6 @@ import type { PeerMessage, ReceivedCall } from "../consensus/peers/mod.ts";
 import type { LogWrite, Message, NodeId } from "../consensus/raft/mod.ts";
 import { describeStorageError, type StorageError } from "../storage/mod.ts";
 import { encodeStatus } from "./core/cluster_view.ts";
-import { decodeNotice } from "./core/peer_notices.ts";
 import type { Loop } from "./loop.ts";
 
 /** The messages that are accepted even from a peer whose log has forked from this node's. */
@@ -17,10 +16,9 @@ export class Inbox {
     this.#loop = loop;
   }
 
-  onMessage(from: NodeId, received: PeerMessage): void {
-    const message = decodeNotice(received);
+  onMessage(from: NodeId, message: PeerMessage): void {
     const { writes, intake, transfers, links, collector, members, room, cluster, digests, forks } =
-      this.#loop.parts;
+      this.#loop.components;
     if (this.#loop.isStopped() || (forks.isCutOff(from) && !FROM_RIVALS.has(message.kind))) return;
     switch (message.kind) {
       case "history": {
@@ -47,28 +45,28 @@ export class Inbox {
       case "statusReply":
         return cluster.answered(from, message.id, message.status);
       case "keyReport":
-        return members.founderKeys.received(from, message.body);
+        return members.founderKeys.received(from, message);
       case "diskReport":
-        return this.#loop.input(() => room.onReport(from, message.body));
+        return this.#loop.input(() => room.onReport(from, message));
       case "priority":
-        return this.#loop.parts.priority.received(from, message.body);
+        return this.#loop.components.priority.received(from, message);
       case "relayed":
-        return this.#loop.parts.relay.received(from, message.body);
+        return this.#loop.components.relay.received(from, message);
       case "historyPart":
-        return this.#loop.parts.historyFetcher.exchange.received(from, message.bytes);
+        return this.#loop.components.historyFetcher.exchange.received(from, message.bytes);
       case "digest":
         return this.#loop.input(() => digests.received(from, message));
       case "stateRequest":
         return transfers.provide(from, message.index);
       case "valueRequest":
-        return void this.#loop.parts.repair.onRequest(from, message);
+        return void this.#loop.components.repair.onRequest(from, message);
       case "valueReply":
-        return this.#loop.parts.repair.onReply(from, message);
+        return this.#loop.components.repair.onReply(from, message);
     }
   }
 
   #onRaft(message: Message): void {
-    const { members, raft, replica, followerAdmission } = this.#loop.parts;
+    const { members, raft, replica, followerAdmission } = this.#loop.components;
     if (members.confusesMembers(message)) return;
     if (message.kind === "append" && message.term >= raft.term && replica.contradicts(message)) {
       return this.#loop.halt(
@@ -81,15 +79,15 @@ export class Inbox {
   }
 
   onCall(request: ReceivedCall): Promise<Uint8Array> {
-    return this.#loop.parts.members.answerCall(request);
+    return this.#loop.components.members.answerCall(request);
   }
 
   async answers(peer: NodeId): Promise<boolean> {
-    return await this.#loop.parts.cluster.ask(peer) !== undefined;
+    return await this.#loop.components.cluster.ask(peer) !== undefined;
   }
 
   onPeerUp(peer: NodeId): void {
-    const { time, digests, raft, forks, reads, historyFetcher } = this.#loop.parts;
+    const { time, digests, raft, forks, reads, historyFetcher } = this.#loop.components;
     forks.connected(peer);
     time.connected(peer);
     historyFetcher.connected();
@@ -103,7 +101,7 @@ export class Inbox {
   }
 
   onPeerDown(peer: NodeId): void {
-    const { transfers, writes, members, raft, relay, historyFetcher } = this.#loop.parts;
+    const { transfers, writes, members, raft, relay, historyFetcher } = this.#loop.components;
     transfers.sender.cancel(peer);
     writes.disconnected(peer);
     historyFetcher.exchange.disconnected(peer);
@@ -113,7 +111,7 @@ export class Inbox {
   }
 
   onStored(stored: readonly LogWrite[]): void {
-    const { raft, retention, digests, writes } = this.#loop.parts;
+    const { raft, retention, digests, writes } = this.#loop.components;
     if (this.#loop.isStopped()) return;
     const last = stored.at(-1);
     if (last === undefined) return;
@@ -132,14 +130,14 @@ export class Inbox {
   }
 
   onDiskFull(error: StorageError): void {
-    const { fullDisk, raft } = this.#loop.parts;
+    const { fullDisk, raft } = this.#loop.components;
     if (this.#loop.isStopped()) return;
     fullDisk.becameFull(error);
     this.#loop.input(() => raft.refused());
   }
 
   onDiskSpace(): void {
-    const { fullDisk, raft } = this.#loop.parts;
+    const { fullDisk, raft } = this.#loop.components;
     fullDisk.gotSpace();
     this.#loop.input(() => raft.resumed());
   }

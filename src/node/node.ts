@@ -39,7 +39,7 @@ import type {
 } from "./core/types.ts";
 import { Inbox } from "./inbox.ts";
 import { Loop } from "./loop.ts";
-import type { OpenedNodeResources, Parts } from "./parts.ts";
+import type { Components, OpenedNodeResources } from "./parts.ts";
 import type { Cause } from "./serving/verdict.ts";
 
 /** For this long after its start, a node without a leader counts as catching up, not cut off. */
@@ -52,14 +52,14 @@ export class Node implements Replica {
   readonly outages: ChangeNotifier;
   readonly memberChanges: ChangeNotifier;
   readonly memberOperations: MemberOperations;
-  readonly #parts: Parts;
+  readonly #parts: Components;
   readonly #loop: Loop;
   readonly #startedAt: number;
 
   constructor(options: NodeOptions, started: OpenedNodeResources) {
     this.id = options.self;
     this.#loop = new Loop(options, started);
-    this.#parts = this.#loop.parts;
+    this.#parts = this.#loop.components;
     this.#startedAt = this.#parts.clock.now();
     this.inbox = new Inbox(this.#loop);
     this.advances = this.#loop.advances;
@@ -72,18 +72,20 @@ export class Node implements Replica {
    * Exposes the parts to tests. The method is static to hide it from other layers, which get only
    * the type `Node` from `mod.ts`, not the class.
    */
-  static partsOf(node: Node): Parts {
+  static partsOf(node: Node): Components {
     return node.#parts;
   }
 
   execute(command: Command, deadlineAt: number): Promise<Result<Outcome, Failure>> {
     const lack = this.#parts.serving.lackOfVoters;
-    return lack === null ? this.#loop.execute(command, deadlineAt) : Promise.resolve(err(lack));
+    return lack === null
+      ? this.#loop.requests.execute(command, deadlineAt)
+      : Promise.resolve(err(lack));
   }
 
   linearize(deadlineAt: number): Promise<Result<void, Failure>> {
     const lack = this.#parts.serving.lackOfVoters;
-    return lack === null ? this.#loop.linearize(deadlineAt) : Promise.resolve(err(lack));
+    return lack === null ? this.#loop.requests.linearize(deadlineAt) : Promise.resolve(err(lack));
   }
 
   levels(): ReadonlyMap<NodeId, number | null> {

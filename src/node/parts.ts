@@ -9,56 +9,32 @@ import type { Links } from "../consensus/peers/mod.ts";
 import { type Index, Raft, TERM_ID_BYTES } from "../consensus/raft/mod.ts";
 import { type DataDirectory, describeStorageError, type StorageError } from "../storage/mod.ts";
 import type { NodeStatus } from "../model/wire/mod.ts";
-import { FollowerAdmission } from "./admission/follower.ts";
-import { LeaderAdmission } from "./admission/leader.ts";
-import { Backups } from "./backups/backups.ts";
-import { BackupRecipients } from "./backups/recipients.ts";
 import { Applier, type ApplierHooks, type StartState } from "./core/applier.ts";
 import type { ClusterFormatLevel } from "./core/cluster_level.ts";
 import { ClusterView } from "./core/cluster_view.ts";
 import type { LoopControl, NodeContext } from "./core/context.ts";
 import { LevelConversion } from "./core/conversion.ts";
-import { HangDetector } from "./core/hangs.ts";
 import { MemoryReleaseScheduler } from "./core/memory_return.ts";
 import type { NodeOptions } from "./core/options.ts";
 import { Proposals } from "./core/proposals.ts";
 import { Reads } from "./core/reads.ts";
-import { Relay } from "./core/relay.ts";
 import { ReplicaState } from "./core/replica_state.ts";
-import { RESTING_TICKS_MAX } from "./core/ticker.ts";
-import { Drain } from "./departure/drain.ts";
-import { LeaderPriority } from "./departure/leader_priority.ts";
-import { StateDigestComparer } from "./integrity/digests.ts";
-import { LogForkDetector } from "./integrity/forks.ts";
-import { Cleaner } from "./maintenance/cleaner.ts";
-import { Eraser } from "./maintenance/eraser.ts";
-import { HistoryFetcher } from "./history/fetcher.ts";
 import type { FormerHistories } from "./history/formers.ts";
-import { HistoryIndexer } from "./history/indexer.ts";
 import { HistoryLimits } from "./history/limits.ts";
-import { HaltedRollouts } from "./maintenance/halted_rollouts.ts";
-import { ValueRepair } from "./maintenance/repair.ts";
-import { ReplacedValues } from "./maintenance/replaced_values.ts";
-import { Scrubber } from "./maintenance/scrubber.ts";
 import type { LocalRegistry } from "./members/local_registry.ts";
 import { Members, originOf } from "./members/members.ts";
 import type { PeerBootRecordFile } from "./members/peer_starts.ts";
 import { NodeMetricsCollector } from "./metrics_collector.ts";
 import { Serving } from "./serving/serving.ts";
-import { SnapshotIntake } from "./snapshots/intake/intake.ts";
-import { Increments } from "./snapshots/increments.ts";
-import { LargeDeletes } from "./snapshots/large_deletes.ts";
-import { LogRetention } from "./snapshots/retention.ts";
-import { Snapshots } from "./snapshots/snapshots.ts";
-import { SnapshotTransfers } from "./snapshots/transfers.ts";
-import { ClusterRoom } from "./space/cluster_room.ts";
-import { FullDiskHandler } from "./space/full_disk.ts";
-import { BytesInFlight } from "./space/in_flight.ts";
-import { DiskSpace } from "./space/space.ts";
-import { ClusterTime } from "./time/cluster_time.ts";
-import { Expirer } from "./time/expirer.ts";
-import { TimeCorrection } from "./time/time_correction.ts";
-import { Writes } from "./writes/writes.ts";
+import { IntegrityPart } from "./integrity/part.ts";
+import { DiskPart } from "./space/part.ts";
+import { TimePart } from "./time/part.ts";
+import { SnapshotPart } from "./snapshots/part.ts";
+import { MaintenancePart } from "./maintenance/part.ts";
+import { HistoryPart } from "./history/part.ts";
+import { BackupPart } from "./backups/part.ts";
+import { RequestPart } from "./writes/part.ts";
+import { DeparturePart } from "./departure/part.ts";
 
 /** The parts that are open before the node is created. */
 export type OpenedNodeResources = {
@@ -74,12 +50,16 @@ export type OpenedNodeResources = {
 /** Ticks per election timeout. */
 const ELECTION_TICKS = 20;
 
-export type Parts = Readonly<ReturnType<typeof createParts>>;
+export type Wiring = ReturnType<typeof createParts>;
+export type Components = Readonly<Wiring["components"]>;
 
 export function createParts(
   node: NodeOptions,
   opened: OpenedNodeResources,
-  loop: LoopControl & { schedule(): void; readonly submit: LoopControl["execute"] },
+  loop: Pick<LoopControl, "input" | "halt" | "isStopped"> & {
+    readonly requests: RequestPart;
+    schedule(): void;
+  },
 ) {
   const { self, ports: { clock, hash, log } } = node;
   const { directory, links, registry, starts, formers, level } = opened;
@@ -88,10 +68,10 @@ export function createParts(
   const isStopped = () => loop.isStopped();
 
   const raft: Raft = createRaft(node, opened, {
-    onLeaderLost: (): boolean => priority.isOutranked,
+    onLeaderLost: (): boolean => departure.priority.isOutranked,
     onUnreadable: (index, error) => {
-      snapshots.replaceLog(index, error);
-      scrubber.suspectLog();
+      snapshots.snapshots.replaceLog(index, error);
+      maintenance.scrubber.suspectLog();
     },
   });
   const replica = new ReplicaState(raft);
@@ -99,24 +79,23 @@ export function createParts(
   const proposals = new Proposals();
   const memory = new MemoryReleaseScheduler(node.ports, node.storage.memoryBytes);
   memory.loaded(opened.state.kv.sizeBytes + opened.state.kv.tableBytes);
-  const hangs = new HangDetector(clock, RESTING_TICKS_MAX * tickMs);
   const serving = new Serving({ node, clock, raft, halt, isStopped, reads, proposals });
   const hooks: ApplierHooks = {
     onApplied: (entry, outcome) => {
       proposals.applied(entry, outcome, raft.leader);
-      digests.applied(applier.kv);
+      integrity.digests.applied(applier.kv);
     },
-    onReplacing: (state) => historyFetcher.replacing(state),
+    onReplacing: (state) => history.historyFetcher.replacing(state),
     onRestored: (index) => {
       historyLimits.apply();
       proposals.skippedTo(index, raft.leader);
-      digests.restored(index);
-      replacedValues.restored();
+      integrity.digests.restored(index);
+      maintenance.replacedValues.restored();
       loop.schedule();
     },
     onDropped: (bytes) => memory.dropped(bytes),
     onResumed: () => loop.schedule(),
-    onUnreadable: (unreadable) => repair.blocked(unreadable),
+    onUnreadable: (unreadable) => maintenance.repair.blocked(unreadable),
     onFailure: halt,
   };
   // No closure in this function may capture `opened`. It would keep the initial state (`opened.state`)
@@ -143,9 +122,9 @@ export function createParts(
     activity: () => applier.applied + reads.begun,
     origin: () => originOf({ node, registry, raft }),
     input: (act) => loop.input(act),
-    execute: (command, at) => refusal() ?? loop.execute(command, at),
-    linearize: (at) => refusal() ?? loop.linearize(at),
-    catchUp: (at) => loop.catchUp(at),
+    execute: (command, at) => refusal() ?? loop.requests.execute(command, at),
+    linearize: (at) => refusal() ?? loop.requests.linearize(at),
+    catchUp: (at) => loop.requests.catchUp(at),
   };
   /**
    * Called when the format level rises. From then on, versions of Keva that are too old for the
@@ -159,143 +138,73 @@ export function createParts(
   };
   const cluster = new ClusterView({
     ...context,
-    onOwnRequest: (): NodeStatus => collector.probedStatus(),
+    onOwnRequest: (): NodeStatus => metrics.probedStatus(),
   });
   const conversion = new LevelConversion({
     ...context,
-    submit: (command, at) => loop.submit(command, at),
+    submit: (command, at) => loop.requests.submit(command, at),
   });
-  const relay = new Relay({ ...context, cluster });
-  const digests = new StateDigestComparer({ ...context, serving });
-  const forks = new LogForkDetector({ ...context, serving, registry });
-
-  const inFlight = new BytesInFlight(clock, proposals);
-  const space = new DiskSpace({ ...context, inFlight });
-  const fullDisk = new FullDiskHandler({ ...context, applier, space });
-  const room = new ClusterRoom({ ...context, space, inFlight });
-
-  const time = new ClusterTime({ ...context, cluster });
-  const timeCorrection = new TimeCorrection({ ...context, time, cluster });
-  const expirer = new Expirer({ ...context, time, timeCorrection, room, serving, tickMs });
-
-  const onSuspect = (): void => scrubber.suspectSnapshot();
-  const retention = new LogRetention({ ...context, space, room, onSuspect });
-  const snapshots = new Snapshots({ ...context, applier, space, retention });
-  const increments = new Increments({ ...context, applier, space, retention });
-  const transfers = new SnapshotTransfers({ ...context, snapshots, room, onSuspect });
-  const intake = new SnapshotIntake({
+  // Each part adds what it owns, so that the later ones can use it.
+  const core = {
     ...context,
-    applier,
-    fullDisk,
-    space,
-    snapshots,
-    onLevelRaised,
-  });
-  const largeDeletes = new LargeDeletes({ ...context, snapshots });
-
-  const scrubber = new Scrubber({ ...context, snapshots });
-  const repair = new ValueRepair({
-    ...context,
-    scrubber,
-    digests,
-    onStuck: (): void => drain.handOver(),
-  });
-  const historyLimits = new HistoryLimits({ ...context, time, space });
-  const eraser = new Eraser({ ...context, space, time, snapshots, retention });
-  const historyIndexer = new HistoryIndexer({ ...context, historyLimits });
-  const historyFetcher = new HistoryFetcher({
-    ...context,
-    formers,
-    historyLimits,
-    eraser,
-    retention,
-    snapshots,
-    time,
-  });
-  const replacedValues = new ReplacedValues({
-    ...context,
-    applier,
-    cluster,
-    serving,
-    snapshots,
-    space,
-  });
-  const cleaner = new Cleaner({ ...context, space, eraser, historyLimits, replacedValues });
-
-  const members = new Members({
-    ...context,
+    tickMs,
     registry,
-    forks,
+    formers,
+    applier,
+    reads,
+    proposals,
     serving,
+    memory,
+    cluster,
     conversion,
+  };
+  const integrity = new IntegrityPart(core);
+  const disk = new DiskPart(core);
+  const time = new TimePart({ ...core, ...disk });
+  const snapshots = new SnapshotPart({
+    ...core,
+    ...disk,
+    onLevelRaised,
+    onSuspect: (): void => maintenance.scrubber.suspectSnapshot(),
+  });
+  const storing = { ...core, ...integrity, ...disk, ...time, ...snapshots };
+  const historyLimits = new HistoryLimits(storing);
+  const maintenance = new MaintenancePart({
+    ...storing,
+    historyLimits,
+    onStuck: (): void => departure.drain.handOver(),
+  });
+  const history = new HistoryPart({ ...storing, ...maintenance, historyLimits });
+  const members = new Members({
+    ...storing,
     epoch: directory.identity.epoch,
-    steadyTimeMs: () => time.estimateMs - applier.kv.timeSetting.correctionMs,
+    steadyTimeMs: () => time.time.estimateMs - applier.kv.timeSetting.correctionMs,
     ask: (member) => cluster.check(member),
   });
-  const onOwnRequest = (): NodeStatus => collector.status();
-  const rollouts = new HaltedRollouts(context);
-  const recipients = new BackupRecipients(context);
-  const backups = node.backup &&
-    new Backups(
-      { ...context, recipients, snapshots, retention, time, cluster, memory, onOwnRequest },
-      node.backup,
-    );
-
-  const admission = new LeaderAdmission({
-    ...context,
-    room,
-    space,
-    inFlight,
-    snapshots,
-    retention,
-  });
-  const followerAdmission = new FollowerAdmission({
-    ...context,
-    space,
-    cleaner,
-    retention,
-    replacedValues,
-  });
-  const writes = new Writes({ ...context, time, room, admission, proposals, serving });
-  const priority = new LeaderPriority({ ...context, cluster });
-  const drain = new Drain({ ...context, priority, writes, reads, cluster, serving });
-
-  const reported = {
-    ...context,
-    ...{ tickMs, registry, applier, reads, serving, digests, forks, space, time, snapshots },
-    ...{
-      intake,
-      scrubber,
-      repair,
-      eraser,
-      cleaner,
-      members,
-      rollouts,
-      recipients,
-      backups,
-      writes,
-      drain,
-      historyFetcher,
-    },
-  };
-  const collector = new NodeMetricsCollector({ ...reported, historyLimits });
+  const backups = new BackupPart({ ...storing, onOwnRequest: (): NodeStatus => metrics.status() });
+  const background = { ...storing, ...maintenance, ...history, ...backups, historyLimits, members };
+  const requests = new RequestPart({ ...background, schedule: () => loop.schedule() });
+  const departure = new DeparturePart({ ...background, ...requests, requests });
+  const reported = { ...background, ...requests, ...departure };
+  const metrics = new NodeMetricsCollector(reported);
   for (const { file } of [registry, starts]) directory.scrub.keep(file);
   return {
-    ...reported,
-    ...{
-      conversion,
-      starts,
-      memory,
-      hangs,
-      cluster,
-      relay,
-      fullDisk,
-      room,
-      timeCorrection,
-      expirer,
+    context: { ...context, reads, registry, starts, onLevelRaised },
+    parts: {
+      applier,
+      integrity,
+      disk,
+      time,
+      snapshots,
+      maintenance,
+      history,
+      members,
+      backups,
+      requests,
+      departure,
+      metrics,
     },
-    ...{ retention, increments, transfers, largeDeletes, historyLimits, replacedValues, admission },
-    ...{ followerAdmission, formers, historyIndexer, collector, priority, onLevelRaised },
+    components: { ...reported, collector: metrics },
   };
 }
 

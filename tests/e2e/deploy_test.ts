@@ -11,6 +11,7 @@ import { documentsOf, type Json, objectsOf, podOf } from "./deploy/recipes.ts";
 import { BINARY } from "./support/cluster.ts";
 import { IPV6 } from "./support/hosts.ts";
 import type { RunningProcess } from "./support/process.ts";
+import { ROOT } from "../../tools/paths.ts";
 
 const SERVICE = "https://keva:3801";
 const TOKEN_FILE = "secrets/keva/admin-token";
@@ -105,7 +106,7 @@ async function startInAnyOrder(engine: Engine, set: StatefulSet): Promise<void> 
 async function changeUnderLoad(engine: Engine, set: StatefulSet): Promise<string[]> {
   const writer = engine.hosts.start(
     CLIENT,
-    ...["env", "-i", Deno.execPath(), "run", "-A", "--no-config", "--no-check"],
+    ...["env", "-i", Deno.execPath(), "run", "-A", "-c", `${ROOT}/deno.json`, "--no-check"],
     ...[`${import.meta.dirname}/deploy/writer.ts`, SERVICE, "ca.pem", TOKEN_FILE],
   );
   const settled = async () => {

@@ -30,7 +30,7 @@ import {
 } from "../../src/node/mod.ts";
 import { planUpgradeRule } from "../../src/api/service/mod.ts";
 import { Node } from "../../src/node/node.ts";
-import type { Parts } from "../../src/node/parts.ts";
+import type { Components } from "../../src/node/parts.ts";
 import type { KeysByNode } from "../../src/consensus/peers/mod.ts";
 import { nativeHash } from "../../src/server/platform/mod.ts";
 import { joinCluster } from "../../src/server/setup/mod.ts";
@@ -44,7 +44,7 @@ import { VirtualClock } from "./virtual_clock.ts";
 import { itemIn, readDirectly } from "./state.ts";
 
 /** A node whose parts a test may look into. */
-export type SimNode = Node & { readonly parts: Parts };
+export type SimNode = Node & { readonly parts: Components };
 
 export type SimClusterOptions = {
   readonly nodes: number;

@@ -26,7 +26,7 @@ import {
   writeSnapshotRef,
 } from "../raft/mod.ts";
 import { type Frame, writeFrame } from "./frame.ts";
-import type { LinkSenderAndReceiver, PeerMessage } from "./types.ts";
+import type { FramedMessage, LinkSenderAndReceiver } from "./types.ts";
 
 /** The frame kind of each Raft message. The kinds 1 to 9 are for the handshake and pings. */
 const RAFT_KINDS = {
@@ -59,7 +59,7 @@ const KINDS = {
 } as const;
 
 /** Appends `message` as one frame. */
-export function encodeMessage(writer: ByteWriter, hash: Hash, message: PeerMessage): void {
+export function encodeMessage(writer: ByteWriter, hash: Hash, message: FramedMessage): void {
   if (message.kind !== "raft") {
     return writeFrame(writer, hash, KINDS[message.kind], (body) => writeOther(body, message));
   }
@@ -73,12 +73,12 @@ export function encodeMessage(writer: ByteWriter, hash: Hash, message: PeerMessa
 export function decodeMessage(
   frame: Frame,
   ends: LinkSenderAndReceiver,
-): Result<PeerMessage, string> {
+): Result<FramedMessage, string> {
   return decode(frame.body, (reader) => readMessage(frame.kind, reader, ends));
 }
 
 /** An upper estimate of the size of the message, in a queue and as a frame. */
-export function messageBytes(message: PeerMessage): number {
+export function messageBytes(message: FramedMessage): number {
   switch (message.kind) {
     case "raft":
       return 64 + (message.message.kind === "append" ? entriesBytes(message.message.entries) : 0);
@@ -182,7 +182,7 @@ function readRaft(
 
 // --- Other messages -----------------------------------------------------------------------------
 
-function writeOther(body: ByteWriter, message: Exclude<PeerMessage, { kind: "raft" }>): void {
+function writeOther(body: ByteWriter, message: Exclude<FramedMessage, { kind: "raft" }>): void {
   switch (message.kind) {
     case "forward":
       body.u64(message.id).u32(message.deadlineMs);
@@ -228,7 +228,7 @@ function writeOther(body: ByteWriter, message: Exclude<PeerMessage, { kind: "raf
   }
 }
 
-function readMessage(kind: number, reader: ByteReader, ends: LinkSenderAndReceiver): PeerMessage {
+function readMessage(kind: number, reader: ByteReader, ends: LinkSenderAndReceiver): FramedMessage {
   const raftKind = RAFT_KIND_LIST.find((one) => one === kind);
   if (raftKind !== undefined) return { kind: "raft", message: readRaft(raftKind, reader, ends) };
   switch (kind) {
@@ -280,7 +280,7 @@ function readMessage(kind: number, reader: ByteReader, ends: LinkSenderAndReceiv
   }
 }
 
-function readSnapshotAck(reader: ByteReader): PeerMessage {
+function readSnapshotAck(reader: ByteReader): FramedMessage {
   const term = reader.u64();
   const position = readPosition(reader);
   const offset = reader.u64();

@@ -41,6 +41,7 @@ import { RecentRefusals, type RefusedConnection } from "./refusals.ts";
 import { FrameStream, type StreamEnd } from "./stream.ts";
 import type { Transport } from "./transport.ts";
 import type { PeerMessage } from "./types.ts";
+import { unframed } from "./notices.ts";
 
 export type IncomingOptions = PreRestoreClusterOptions & {
   readonly ports: LinkDependencies;
@@ -313,7 +314,8 @@ export class IncomingLinks {
         const message = decodeMessage(frame.value, ends);
         if (!message.ok) return { malformed: true, reason: message.error };
         received.set(peer, (received.get(peer) ?? 0) + 1);
-        onMessage(peer, message.value);
+        const typed = unframed(message.value);
+        if (typed) onMessage(peer, typed);
       }
     } finally {
       liveness.stop();

@@ -29,6 +29,7 @@ import type { RefusedConnection } from "./refusals.ts";
 import { errorMessage } from "./stream.ts";
 import type { KeysByNode, PeerConnection, Transport } from "./transport.ts";
 import type { PeerMessage } from "./types.ts";
+import { framed } from "./notices.ts";
 
 /** The possible addresses of each peer, the most likely one first. */
 export type PeerAddresses = ReadonlyMap<NodeId, readonly Address[]>;
@@ -211,7 +212,7 @@ export class Links {
 
   /** Queues `message`. Returns false for an unknown peer, a link that is down or a full queue. */
   send(to: NodeId, message: PeerMessage): boolean {
-    return this.#outgoing.get(to)?.send(message) ?? false;
+    return this.#outgoing.get(to)?.send(framed(message)) ?? false;
   }
 
   /**

@@ -26,9 +26,13 @@ export {
 export type { PeerBootRecord, PeerBootRecordStore } from "./peer_identities.ts";
 export type { LinkDependencies } from "./outgoing.ts";
 export type {
+  DiskReport,
   ForwardedCommands,
   ForwardReply,
+  KeyReport,
   PeerMessage,
+  PriorityReport,
+  Relayed,
   SnapshotAck,
   SnapshotChunk,
   StateDigest,

@@ -35,7 +35,7 @@ import { closeWhenIdle, Liveness } from "./liveness.ts";
 import { type OpenConnection, SendQueue } from "./send_queue.ts";
 import { errorMessage, FrameStream } from "./stream.ts";
 import type { PeerConnection, Transport } from "./transport.ts";
-import type { PeerMessage } from "./types.ts";
+import type { FramedMessage } from "./types.ts";
 
 export type LinkDependencies = {
   readonly clock: Clock;
@@ -146,7 +146,7 @@ export class OutgoingLink {
   }
 
   /** Queues `message`. False when it is certainly not sent: link down, queue full or too large. */
-  send(message: PeerMessage): boolean {
+  send(message: FramedMessage): boolean {
     return !this.#closed && this.#queue.push(message);
   }
 

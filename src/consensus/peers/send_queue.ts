@@ -10,7 +10,7 @@ import { encodeMessage, messageBytes } from "./codec.ts";
 import { encodeFrame, LINK_MOVED_FRAME_KIND, PING } from "./frame.ts";
 import type { FrameStream } from "./stream.ts";
 import type { PeerConnection } from "./transport.ts";
-import type { PeerMessage } from "./types.ts";
+import type { FramedMessage } from "./types.ts";
 
 /** A connection with a finished handshake. */
 export type OpenConnection = PeerConnection & {
@@ -79,7 +79,7 @@ export class SendQueue {
   }
 
   /** Queues a message. Returns false if it will certainly not be sent. */
-  push(message: PeerMessage): boolean {
+  push(message: FramedMessage): boolean {
     if (this.#connection === null) return false;
     const fits = messageBytes(message) <= limits.peerFrameBytesMax;
     if (!fits || !(isUrgent(message) ? this.#urgent : this.#queue).push(message)) {
@@ -132,7 +132,7 @@ export class SendQueue {
     this.#isPingDue = false;
     for (const queue of [this.#urgent, this.#queue]) {
       while (queue.length > 0 && writer.length < WRITE_BYTES) {
-        encodeMessage(writer, this.#hash, queue.shift() as PeerMessage);
+        encodeMessage(writer, this.#hash, queue.shift() as FramedMessage);
       }
     }
     for (const piece of writer.pieces()) {
@@ -150,13 +150,13 @@ export class SendQueue {
   }
 }
 
-function newQueue(): BoundedQueue<PeerMessage> {
+function newQueue(): BoundedQueue<FramedMessage> {
   const bounds = { itemsMax: limits.peerQueueFramesMax, weightMax: limits.peerQueueBytesMax };
-  return new BoundedQueue<PeerMessage>(bounds, messageBytes);
+  return new BoundedQueue<FramedMessage>(bounds, messageBytes);
 }
 
 /** Whether a message may skip the queue of bulk data. Appends may not: their order matters. */
-function isUrgent(message: PeerMessage): boolean {
+function isUrgent(message: FramedMessage): boolean {
   const { kind } = message;
   if (kind === "raft") return message.message.kind !== "append";
   // A peer must compare log histories before it acts on later votes and heartbeats.

@@ -71,7 +71,7 @@ export type StateDigest = { readonly index: Index; readonly digest: string };
 /** Asks the leader for a snapshot of at least this index. */
 export type LeaderSnapshotRequest = { readonly kind: "stateRequest"; readonly index: Index };
 
-/** Asks for a value whose copy on the sender's disk is damaged. It needs format level 4. */
+/** Asks for a value whose copy on the sender's disk is damaged. */
 export type ValueRequest = {
   readonly kind: "valueRequest";
   readonly id: number;
@@ -90,7 +90,42 @@ export type ValueReply = {
   readonly value: Uint8Array | null;
 };
 
-export type PeerMessage =
+/** Tells the leader that the sender's disk is full, or how little room it has, or that neither holds. */
+export type DiskReport = {
+  readonly kind: "diskReport";
+  readonly diskFull: boolean;
+  /** With a full disk, the sender applies entries beyond the end of its log. */
+  readonly applied: Index;
+  readonly lastIndex: Index;
+  readonly roomBytes?: number;
+};
+
+/** The public keys of each founding member, in hexadecimal, as the sender's key files list them. */
+export type KeyReport = {
+  readonly kind: "keyReport";
+  readonly keys: Readonly<Record<NodeId, readonly string[]>>;
+};
+
+/** An administrator's request for the receiver, or its answer. Only the service interprets them. */
+export type Relayed = {
+  readonly kind: "relayed";
+  readonly id: string;
+  readonly request?: unknown;
+  readonly answer?: unknown;
+};
+
+/** The sender's `cluster.leader_priority`, unless that has its default. */
+export type PriorityReport = { readonly kind: "priority"; readonly priority: number };
+
+/** A request for a part of the history, or its answer (`node/history/exchange.ts`). */
+type HistoryPart = { readonly kind: "historyPart"; readonly bytes: Uint8Array };
+
+/** The messages without a kind of frame of their own; see `notices.ts`. */
+export type Notice = DiskReport | KeyReport | Relayed | PriorityReport | HistoryPart;
+
+export type PeerMessage = FramedMessage | Notice;
+
+export type FramedMessage =
   | { readonly kind: "raft"; readonly message: Message }
   | ForwardedCommands
   | ForwardReply
@@ -102,7 +137,7 @@ export type PeerMessage =
   | LeaderSnapshotRequest
   | ValueRequest
   | ValueReply
-  /** A summary of the sender's log, to detect diverged logs. It needs format level 4. */
+  /** A summary of the sender's log, to detect diverged logs. */
   | { readonly kind: "history"; readonly history: LogHistorySummary };
 
 /** The sender and the receiver of the messages on a link. */

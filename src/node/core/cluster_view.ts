@@ -1,11 +1,10 @@
 /** Asks members for their status over the links between nodes, with a time limit. */
 
-import { limits, sleep, utf8 } from "../../base/mod.ts";
+import { jsonObjectOf, limits, sleep, utf8 } from "../../base/mod.ts";
 import { healthProblemOf, type MemberWithHealthReport } from "../../model/mod.ts";
 import type { Index, NodeId } from "../../consensus/raft/mod.ts";
 import type { NodeStatus } from "../../model/wire/mod.ts";
 import type { NodeContext } from "./context.ts";
-import { decodeObject } from "./peer_notices.ts";
 
 type Context = NodeContext & {
   /** Returns this node's own status, as another member would get it. */
@@ -82,7 +81,7 @@ export function encodeStatus(status: NodeStatus): Uint8Array {
 
 /** Parses a JSON status, or returns undefined. Other versions may send more or fewer fields. */
 function decodeStatus(bytes: Uint8Array): NodeStatus | undefined {
-  const status = decodeObject(bytes);
+  const status = jsonObjectOf(bytes);
   return "id" in status ? status as NodeStatus : undefined;
 }
 

@@ -8,11 +8,10 @@ import { err, hex, ok, type Result, untilDeadline } from "../../base/mod.ts";
 import type { NodeId } from "../../consensus/raft/mod.ts";
 import type { ClusterView } from "./cluster_view.ts";
 import type { NodeContext } from "./context.ts";
-import { encodeNotice } from "./peer_notices.ts";
 import type { RelayFailure } from "./types.ts";
+import type { Relayed } from "../../consensus/peers/mod.ts";
 
 type Context = NodeContext & { readonly cluster: ClusterView };
-type Envelope = { readonly id?: unknown; readonly request?: unknown; readonly answer?: unknown };
 type Pending = { readonly to: NodeId; resolve(answer: unknown): void };
 
 const ID_BYTES = 12;
@@ -41,7 +40,6 @@ export class Relay {
     const { clock, cluster, node } = this.#context;
     const status = await cluster.ask(to, Math.max(0, deadlineAt - clock.now()));
     if (status === undefined) return err("unreachable");
-    if (status.forwardsDrains !== true) return err("unsupported");
     // The id is random, so that an answer from before a restart cannot match a new request.
     const id = hex(node.ports.random.bytes(ID_BYTES));
     if (!this.#send(to, { id, request })) return err("unreachable");
@@ -53,8 +51,8 @@ export class Relay {
     return answer === null ? err("unsupported") : ok(answer);
   }
 
-  received(from: NodeId, { id, request, answer }: Envelope): void {
-    if (typeof id !== "string" || id.length !== 2 * ID_BYTES) return;
+  received(from: NodeId, { id, request, answer }: Relayed): void {
+    if (id.length !== 2 * ID_BYTES) return;
     if (request !== undefined) {
       return void this.onRequest(request).then((answer) => this.#send(from, { id, answer }));
     }
@@ -71,7 +69,7 @@ export class Relay {
     for (const { resolve } of this.#pending.values()) resolve(undefined);
   }
 
-  #send(to: NodeId, envelope: Envelope): boolean {
-    return this.#context.links.send(to, encodeNotice("relayed", envelope));
+  #send(to: NodeId, envelope: Omit<Relayed, "kind">): boolean {
+    return this.#context.links.send(to, { kind: "relayed", ...envelope });
   }
 }

@@ -12,7 +12,7 @@ import type { Index, NodeId, Term } from "../../consensus/raft/mod.ts";
 import type { NodeStatus } from "../../model/wire/mod.ts";
 import { checkReadiness, type ClusterView } from "../core/cluster_view.ts";
 import type { NodeContext } from "../core/context.ts";
-import { encodeNotice, type NoticeBody } from "../core/peer_notices.ts";
+import type { PriorityReport } from "../../consensus/peers/mod.ts";
 
 type Context = NodeContext & { readonly cluster: ClusterView };
 
@@ -45,8 +45,8 @@ export class LeaderPriority {
     this.#own = context.node.leaderPriority ?? DEFAULT_LEADER_PRIORITY;
   }
 
-  received(from: NodeId, { priority }: NoticeBody): void {
-    if (typeof priority === "number") this.#announced.set(from, { priority, at: this.#now });
+  received(from: NodeId, { priority }: PriorityReport): void {
+    this.#announced.set(from, { priority, at: this.#now });
   }
 
   /** Whether another voter should get the first chance to replace the leader. */
@@ -63,7 +63,7 @@ export class LeaderPriority {
     forgetBefore(this.#announced, now - ANNOUNCEMENT_LIFE);
     forgetBefore(this.#transfers, now - PROBATION_RESET);
     for (const id of this.#own === DEFAULT_LEADER_PRIORITY ? [] : this.#others) {
-      links.send(id, encodeNotice("priority", { priority: this.#own }));
+      links.send(id, { kind: "priority", priority: this.#own });
     }
     const isRanked = this.#others.some((id) => this.#priorityOf(id) !== this.#own);
     if (raft.role !== "leader" || !isRanked) return this.#healthy.clear();

@@ -1,7 +1,4 @@
-/**
- * Asks peers for parts of their history, and answers such requests. The messages are notices, so a
- * release that does not know them simply does not answer.
- */
+/** Asks peers for parts of their history, and answers such requests. */
 
 import { ByteReader, ByteWriter, DecodeError, limits } from "../../base/mod.ts";
 import {
@@ -14,7 +11,6 @@ import {
 } from "../../state/kv/mod.ts";
 import type { NodeId } from "../../consensus/raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
-import { encodeHistoryNotice } from "../core/peer_notices.ts";
 
 /**
  * Each message begins with its kind u8 and the id u64 of the request. Then follow:
@@ -112,7 +108,7 @@ export class HistoryExchange {
     const pieces = replica.needsRepair ? null : await reading;
     const writer = new ByteWriter().u8(pieces ? KINDS.has : KINDS.lacks).u64(id);
     for (const piece of pieces ?? []) writer.raw(piece);
-    if (!isStopped()) links.send(to, encodeHistoryNotice(writer.view()));
+    if (!isStopped()) links.send(to, { kind: "historyPart", bytes: writer.view() });
   }
 
   #ask(
@@ -124,7 +120,7 @@ export class HistoryExchange {
     const id = ++this.#lastId;
     const writer = new ByteWriter().u8(KINDS[kind]).u64(id);
     write(writer);
-    if (isStopped() || !links.send(to, encodeHistoryNotice(writer.view()))) return null;
+    if (isStopped() || !links.send(to, { kind: "historyPart", bytes: writer.view() })) return null;
     return new Promise((resolve) => {
       const settle = (answer: ByteReader | null) => {
         timer.cancel();

@@ -11,19 +11,15 @@
 import { hex, limits, type PublicKeyBytes } from "../../base/mod.ts";
 import { changeRegistryCommand, entryOf, type RegistryEntry } from "../../consensus/members/mod.ts";
 import type { NodeId } from "../../consensus/raft/mod.ts";
-import { encodeNotice, type NoticeBody } from "../core/peer_notices.ts";
 import { type GrantedAndRevokedKeys, withoutKeys } from "./local_registry.ts";
 import type { MemberParts } from "./parts.ts";
-
-/** The public keys of each founding member, in hexadecimal, as one node's key files list them. */
-type KeyReport = Readonly<Record<NodeId, readonly string[]>>;
+import type { KeyReport } from "../../consensus/peers/mod.ts";
 
 const CHECK_INTERVAL_MS = 500;
-const KEY = /^[0-9a-f]{64}$/;
 
 export class FounderKeySync {
   readonly #parts: MemberParts;
-  readonly #reports = new Map<NodeId, KeyReport>();
+  readonly #reports = new Map<NodeId, KeyReport["keys"]>();
   #checkAt = 0;
   #verdictsText = "";
 
@@ -31,8 +27,8 @@ export class FounderKeySync {
     this.#parts = parts;
   }
 
-  received(from: NodeId, report: NoticeBody): void {
-    this.#reports.set(from, report as KeyReport);
+  received(from: NodeId, { keys }: KeyReport): void {
+    this.#reports.set(from, keys);
   }
 
   tick(): void {
@@ -57,8 +53,7 @@ export class FounderKeySync {
     const keysOf = (id: NodeId) => (registry.keysInFiles.get(id) ?? []).map(hex);
     const report = Object.fromEntries(this.#founders.map(({ id }) => [id, keysOf(id)]));
     this.#reports.set(self, report);
-    const notice = encodeNotice("keyReport", report);
-    for (const { id } of registry.entries) links.send(id, notice);
+    for (const { id } of registry.entries) links.send(id, { kind: "keyReport", keys: report });
   }
 
   get #isNeeded(): boolean {
@@ -75,11 +70,9 @@ export class FounderKeySync {
     const revoked = new Map<NodeId, PublicKeyBytes[]>();
     for (const { id, keys } of this.#founders) {
       const lists = [...this.#reports].filter(([by]) => by !== id).map(([, report]) => report[id])
-        .filter((list) => Array.isArray(list));
+        .filter((list) => list !== undefined);
       const own = [...keys, ...this.#parts.registry.keysInFiles.get(id) ?? []].map(hex);
-      const all = [...new Set([...own, ...lists.flat()])].filter((key) =>
-        typeof key === "string" && KEY.test(key)
-      );
+      const all = [...new Set([...own, ...lists.flat()])];
       const lead = (key: string) =>
         2 * lists.filter((list) => list.includes(key)).length - lists.length;
       granted.set(id, all.filter((key) => lead(key) > 0).map((key) => Uint8Array.fromHex(key)));

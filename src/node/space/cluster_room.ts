@@ -9,10 +9,10 @@
 
 import { type Index, majority, type NodeId, type Term } from "../../consensus/raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
-import type { NoticeBody } from "../core/peer_notices.ts";
 import { fits } from "./budget.ts";
 import type { BytesInFlight } from "./in_flight.ts";
 import type { DiskSpace } from "./space.ts";
+import type { DiskReport } from "../../consensus/peers/mod.ts";
 
 type Context = NodeContext & { readonly space: DiskSpace; readonly inFlight: BytesInFlight };
 
@@ -49,17 +49,17 @@ export class ClusterRoom {
    * Called when a peer reports on its disk space. Records the report. If the peer's disk is full,
    * also sends it the next committed entries, which it applies from memory.
    */
-  onReport(from: NodeId, { diskFull, roomBytes, applied, lastIndex }: NoticeBody): void {
+  onReport(from: NodeId, { diskFull, roomBytes, applied, lastIndex }: DiskReport): void {
     const { clock, inFlight } = this.#context;
-    const comingBytes = inFlight.after(typeof applied === "number" ? applied : 0);
-    if (typeof roomBytes !== "number") this.#rooms.delete(from);
+    const comingBytes = inFlight.after(applied);
+    if (roomBytes === undefined) this.#rooms.delete(from);
     else this.#rooms.set(from, { at: clock.now(), bytes: roomBytes - comingBytes });
-    if (diskFull !== true || !Number.isSafeInteger(applied)) return void this.#full.delete(from);
-    this.#full.set(from, { at: clock.now(), applied: applied as Index });
+    if (!diskFull) return void this.#full.delete(from);
+    this.#full.set(from, { at: clock.now(), applied });
     // Send no more entries while the link is busy: the previous ones may still be queued on it. The
     // peer's next report triggers another attempt.
-    if (!this.#context.links.isBusy(from)) this.#context.raft.sendCommitted(from, applied as Index);
-    if (Number.isSafeInteger(lastIndex)) this.#context.raft.endsAt(from, lastIndex as Index);
+    if (!this.#context.links.isBusy(from)) this.#context.raft.sendCommitted(from, applied);
+    this.#context.raft.endsAt(from, lastIndex);
   }
 
   /** The other nodes with full disks, as far as this node knows. */

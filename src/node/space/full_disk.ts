@@ -14,7 +14,6 @@ import type { Index } from "../../consensus/raft/mod.ts";
 import { fromDiskError, type StorageError } from "../../storage/mod.ts";
 import type { Applier } from "../core/applier.ts";
 import type { NodeContext } from "../core/context.ts";
-import { encodeNotice } from "../core/peer_notices.ts";
 import { REPORTED_ROOM_BYTES_MAX } from "./budget.ts";
 import type { DiskSpace } from "./space.ts";
 
@@ -121,13 +120,6 @@ export class FullDiskHandler {
     this.#hasReportedRoom = this.#hasLittleRoom && !space.isFull;
     if (leader === null || leader === id) return;
     const room = this.#hasReportedRoom && { roomBytes: space.isLow ? 0 : space.roomBytes };
-    const notice = encodeNotice("diskReport", {
-      id,
-      diskFull: space.isFull,
-      applied,
-      lastIndex,
-      ...room,
-    });
-    links.send(leader, notice);
+    links.send(leader, { kind: "diskReport", diskFull: space.isFull, applied, lastIndex, ...room });
   }
 }

@@ -2,7 +2,7 @@
 
 import * as fc from "fast-check";
 import { utf8 } from "../../../src/base/mod.ts";
-import type { PeerMessage } from "../../../src/consensus/peers/mod.ts";
+import type { FramedMessage } from "../../../src/consensus/peers/types.ts";
 import type { Entry, Member, Membership, Message } from "../../../src/consensus/raft/mod.ts";
 
 export const ENDS = { from: "n1", to: "n2" } as const;
@@ -31,7 +31,7 @@ const entry: fc.Arbitrary<Entry> = plain({
 function raft<K extends Exclude<Message["kind"], "install">>(
   kind: K,
   body: Model<Omit<Extract<Message, { kind: K }>, "kind" | "from" | "to" | "term">>,
-): fc.Arbitrary<PeerMessage> {
+): fc.Arbitrary<FramedMessage> {
   const envelope = {
     kind: fc.constant(kind),
     from: fc.constant(ENDS.from),
@@ -43,18 +43,18 @@ function raft<K extends Exclude<Message["kind"], "install">>(
   ));
 }
 
-function other<K extends Exclude<PeerMessage["kind"], "raft">>(
+function other<K extends Exclude<FramedMessage["kind"], "raft">>(
   kind: K,
-  body: Model<Omit<Extract<PeerMessage, { kind: K }>, "kind" | "refused">>,
-): fc.Arbitrary<PeerMessage> {
+  body: Model<Omit<Extract<FramedMessage, { kind: K }>, "kind" | "refused">>,
+): fc.Arbitrary<FramedMessage> {
   return fc.record({ kind: fc.constant(kind), ...body }, { noNullPrototype: true }).map((message) =>
-    message as unknown as PeerMessage
+    message as unknown as FramedMessage
   );
 }
 
 const flag = fc.boolean();
 
-const KINDS: readonly fc.Arbitrary<PeerMessage>[] = [
+const KINDS: readonly fc.Arbitrary<FramedMessage>[] = [
   raft("voteRequest", { pre: flag, transfer: flag, last: position }),
   raft("voteReply", { pre: flag, granted: flag }),
   raft("append", { previous: position, commit: count, entries: fc.array(entry, { maxLength: 4 }) }),
@@ -88,7 +88,7 @@ const KINDS: readonly fc.Arbitrary<PeerMessage>[] = [
   other("valueReply", { id: count, applied: count, value: fc.option(bytes) }),
 ];
 
-export const message: fc.Arbitrary<PeerMessage> = fc.oneof(...KINDS);
+export const message: fc.Arbitrary<FramedMessage> = fc.oneof(...KINDS);
 
 const envelope = { ...ENDS, term: 7 };
 const at = (index: number, term: number) => ({ index, term });
@@ -100,12 +100,12 @@ const entries: Entry[] = [
   { ...at(8, 7), kind: "membership", payload: utf8("members") },
 ];
 
-function raftMessage(message: Message): PeerMessage {
+function raftMessage(message: Message): FramedMessage {
   return { kind: "raft", message };
 }
 
 /** One message of each released kind, ordered by the number of the kind. */
-export const RELEASED_EXAMPLES: readonly PeerMessage[] = [
+export const RELEASED_EXAMPLES: readonly FramedMessage[] = [
   raftMessage({ ...envelope, kind: "voteRequest", pre: true, transfer: false, last: at(5, 2) }),
   raftMessage({ ...envelope, kind: "voteReply", pre: false, granted: true }),
   raftMessage({ ...envelope, kind: "append", previous: at(5, 2), commit: 4, entries }),
@@ -144,10 +144,10 @@ export const RELEASED_EXAMPLES: readonly PeerMessage[] = [
 ];
 
 /** The messages with which nodes of format version 4 repair a value. */
-export const VALUE_EXAMPLES: readonly PeerMessage[] = [
+export const VALUE_EXAMPLES: readonly FramedMessage[] = [
   { kind: "valueRequest", id: 3, key: utf8("colour"), revision: 6, asOf: 2 ** 40 },
   { kind: "valueReply", id: 3, applied: 8, value: utf8("red") },
   { kind: "valueReply", id: 4, applied: 8, value: null },
 ];
 
-export const EXAMPLES: readonly PeerMessage[] = [...RELEASED_EXAMPLES, ...VALUE_EXAMPLES];
+export const EXAMPLES: readonly FramedMessage[] = [...RELEASED_EXAMPLES, ...VALUE_EXAMPLES];

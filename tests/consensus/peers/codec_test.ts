@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { ByteWriter, limits, type Result } from "../../../src/base/mod.ts";
 import { decodeMessage, encodeMessage, messageBytes } from "../../../src/consensus/peers/codec.ts";
 import { type Frame, FrameReader, writeFrame } from "../../../src/consensus/peers/frame.ts";
-import type { PeerMessage } from "../../../src/consensus/peers/mod.ts";
+import type { FramedMessage } from "../../../src/consensus/peers/types.ts";
 import { nativeHash } from "../../../src/server/platform/mod.ts";
 import { golden, hexDump } from "../../support/golden.ts";
 import { computedMs } from "../../support/processor.ts";
@@ -13,7 +13,7 @@ import { ENDS, EXAMPLES, message, RELEASED_EXAMPLES, VALUE_EXAMPLES } from "./ar
 
 const hash = nativeHash();
 
-function encode(...messages: readonly PeerMessage[]): Uint8Array {
+function encode(...messages: readonly FramedMessage[]): Uint8Array {
   const writer = new ByteWriter();
   for (const message of messages) encodeMessage(writer, hash, message);
   return writer.finish();
@@ -26,8 +26,8 @@ function decodeAll(
   stream: Uint8Array,
   pieces: readonly number[] = [stream.length],
   reader = new FrameReader(hash, limits.peerFrameBytesMax),
-): { messages: PeerMessage[]; error: string | null } {
-  const messages: PeerMessage[] = [];
+): { messages: FramedMessage[]; error: string | null } {
+  const messages: FramedMessage[] = [];
   for (let at = 0, turn = 0; at < stream.length; turn++) {
     const space = reader.space();
     const size = Math.min(pieces[turn % pieces.length] as number, space.length, stream.length - at);
@@ -134,7 +134,7 @@ Deno.test("decodeMessage() takes nothing by a claimed length or count", () => {
 });
 
 Deno.test("FrameReader finds every flipped bit before anything is decoded", () => {
-  const bytes = encode(EXAMPLES[2] as PeerMessage);
+  const bytes = encode(EXAMPLES[2] as FramedMessage);
   for (let bit = 0; bit < bytes.length * 8; bit++) {
     const broken = bytes.slice();
     (broken[bit >> 3] as number) ^= 1 << (bit & 7);
@@ -175,11 +175,11 @@ Deno.test("FrameReader takes memory for what has arrived, not for what is claime
 Deno.test("FrameReader carries the largest frame, and gives its memory back", () => {
   const reader = new FrameReader(hash, limits.peerFrameBytesMax);
   const status = new Uint8Array(limits.peerFrameBytesMax - 100).map((_, at) => at % 251);
-  const large: PeerMessage = { kind: "statusReply", id: 1, status };
+  const large: FramedMessage = { kind: "statusReply", id: 1, status };
   const { messages, error } = decodeAll(encode(large, ...EXAMPLES), [60_000], reader);
   assert.equal(error, null);
   assert.equal(messages.length, 1 + EXAMPLES.length);
-  const first = messages[0] as Extract<PeerMessage, { kind: "statusReply" }>;
+  const first = messages[0] as Extract<FramedMessage, { kind: "statusReply" }>;
   assert.equal(hash.crc32(first.status), hash.crc32(status));
   assert.ok(reader.space().buffer.byteLength <= 64 * 1024);
 });
@@ -193,7 +193,7 @@ Deno.test("FrameReader before the handshake reads no more than one small frame",
 
 Deno.test("decodeMessage() gives views that the stream does not overwrite", () => {
   const reader = new FrameReader(hash, limits.peerFrameBytesMax);
-  const message = (byte: number): PeerMessage => (
+  const message = (byte: number): FramedMessage => (
     { kind: "statusReply", id: 1, status: new Uint8Array(1_000).fill(byte) }
   );
   const [first] = decodeAll(encode(message(1)), [1_100], reader).messages;
@@ -218,14 +218,14 @@ Deno.test("encodeMessage() has no frame for an install message, which is sent as
   assert.throws(() => encode({ kind: "raft", message }), /sent as chunks/);
 });
 
-function dumpOf(examples: readonly PeerMessage[]): string {
+function dumpOf(examples: readonly FramedMessage[]): string {
   return examples.map((example) => {
     const name = example.kind === "raft" ? example.message.kind : example.kind;
     return `${name}\n${hexDump(encode(example))}`;
   }).join("\n");
 }
 
-function frameOf(message: PeerMessage): Frame {
+function frameOf(message: FramedMessage): Frame {
   const bytes = encode(message);
   return { kind: bytes[8] as number, body: bytes.slice(9) };
 }

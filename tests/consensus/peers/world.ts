@@ -8,6 +8,7 @@ import {
   type PeerMessage,
   PlainTransport,
   type SelfIdentity,
+  type StatusRequest,
   type Transport,
 } from "../../../src/consensus/peers/mod.ts";
 import { nativeHash } from "../../../src/server/platform/mod.ts";
@@ -45,7 +46,7 @@ export function identity(id: string, over: Partial<SelfIdentity> = {}): SelfIden
   return { id, cluster: idBytes("cluster"), directory, boot: 1, levels: LEVELS, ...over };
 }
 
-export function note(id: number): PeerMessage {
+export function note(id: number): StatusRequest {
   return { kind: "statusRequest", id };
 }
 

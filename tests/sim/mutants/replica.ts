@@ -135,7 +135,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "old-node-gets-new-command",
     story: "A node of an older version receives a command that it cannot read.",
     ...of("node/loop.ts"),
-    find: "if (parts.level.appended(ready.write?.entries ?? [])) parts.onLevelRaised();",
+    find: "if (level.appended(ready.write?.entries ?? [])) onLevelRaised();",
     replace: "",
     suits: (swarm) => swarm.oldNodes > 0 && swarm.faults.length <= 4,
     expects: /only after "keva upgrade finish"|invariant N9 broken/,
@@ -181,11 +181,11 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "checks-before-the-log",
     story:
       "The condition of a write is checked by the node that accepts it, not when it is applied.",
-    ...of("node/loop.ts"),
+    ...of("node/writes/part.ts"),
     find: "submit(encodeCommand(command))",
     replace: "submit(encodeCommand(\n" +
       "      command.checks?.every((check) => check.kind === 'revision' &&\n" +
-      "          (this.parts.applier.kv.find(check.key)?.revision ?? 0) === check.revision)\n" +
+      "          (this.#context.applier.kv.find(check.key)?.revision ?? 0) === check.revision)\n" +
       "        ? { ...command, checks: [] }\n" +
       "        : command,\n" +
       "    ))",

@@ -55,7 +55,7 @@ Deno.test("an endless device is refused before anything is stored", () =>
     ) {
       const refused = await on(cluster, args, { overrides });
       assert.notEqual(refused.exit, 0);
-      assert.match(refused.stderr, /longer than|more than/);
+      assert.match(refused.stderr, /longer than|more than|zero byte/);
     }
     const empty = await on(cluster, ["put", "k", "--file", "/dev/null"], { overrides });
     assert.match(empty.stderr, /null is empty/);

@@ -86,6 +86,7 @@ function listening(launcher: number): Deno.ChildProcess {
   const args = [
     "run",
     "--no-check",
+    `--config=${new URL("../../../../deno.json", import.meta.url).pathname}`,
     "--allow-all",
     `data:text/javascript,${encodeURIComponent(script)}`,
   ];

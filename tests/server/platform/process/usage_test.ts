@@ -56,7 +56,15 @@ testWith("systemProcess takes the memory limit from the control group, or from t
     const { launcher: [command, ...args], setLimit } = sampleControlGroup(directory, version);
     setLimit(limit);
     const { stdout, stderr } = await new Deno.Command(command as string, {
-      args: [...args, Deno.execPath(), "run", "--no-config", ...flags, `${directory}/limit.ts`],
+      args: [
+        ...args,
+        Deno.execPath(),
+        "run",
+        "-c",
+        `${ROOT}/deno.json`,
+        ...flags,
+        `${directory}/limit.ts`,
+      ],
     }).output();
     return new TextDecoder().decode(stdout.length > 0 ? stdout : stderr).trim();
   };
@@ -76,7 +84,6 @@ testWith("systemProcess takes the memory limit from the control group, or from t
 const CHANGING = `
 import { revokeSpawnPermissions } from "${ROOT}/src/server/platform/process/process.ts";
 import { runPrivilegedSetup } from "${ROOT}/src/server/platform/process/privileges.ts";
-import { systemProcess } from "${ROOT}/src/server/platform/process/usage.ts";
 runPrivilegedSetup();
 await revokeSpawnPermissions();
 const before = systemProcess.memoryLimitBytes();
@@ -107,7 +114,15 @@ testWith("the lowest limit counts, also of groups further up, and may change lat
       await Deno.writeTextFile(`${directory}/limit.ts`, CHANGING);
       const script = [`${directory}/limit.ts`, `${directory}/groups/${file}`];
       const { stdout, stderr } = await new Deno.Command(command as string, {
-        args: [...args, Deno.execPath(), "run", "--no-config", ...PERMISSIONS, ...script],
+        args: [
+          ...args,
+          Deno.execPath(),
+          "run",
+          "-c",
+          `${ROOT}/deno.json`,
+          ...PERMISSIONS,
+          ...script,
+        ],
         env: { NO_COLOR: "1" },
       }).output();
       assert.equal(

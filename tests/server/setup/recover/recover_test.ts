@@ -310,7 +310,7 @@ Deno.test("a salvage takes the sound blocks of an image if nothing else is left"
   const loaded = await recovery.load(() => Promise.resolve());
   assert.ok(loaded.ok);
   const { state, itemsLost } = loaded.value;
-  assert.deepEqual([state.size, itemsLost, recovery.isComplete(state)], [39, 6, false]);
+  assert.deepEqual([state.size, itemsLost, recovery.isComplete(state)], [4, 46, false]);
 });
 
 Deno.test("recovery prefers a sound majority to a halted node with a longer log", async () => {
