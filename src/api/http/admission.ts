@@ -2,9 +2,8 @@
 
 import { addressAccount } from "../../base/mod.ts";
 import { accountOf, type Caller, nobody } from "../service/mod.ts";
-import type { RequestSender, ServerContext } from "./context.ts";
+import type { RequestSender, RoutedRequest, ServerContext } from "./context.ts";
 import type { HttpError } from "./errors.ts";
-import type { Request } from "./request.ts";
 import type { Response } from "./response.ts";
 
 /** What a connection needs from the server that has accepted it. */
@@ -29,24 +28,24 @@ export function unknownSender(caller: Caller): RequestSender {
  */
 export function admit(
   context: ServerContext,
-  request: Request,
+  routed: RoutedRequest,
   sender: RequestSender,
 ): Promise<HttpError | null> | null {
   const { account, waitMsMax } = sender;
-  const { body } = request;
+  const { body } = routed.request;
   const isStranger = isFromStranger(sender);
   const start = () =>
     context.scheduler?.start({ account, isStranger, bodyBytes: body.length, waitMsMax }) ?? null;
   const startWithPolicy = () => context.hold?.()?.then(start) ?? start();
-  return context.router.delay?.(request)?.then(startWithPolicy) ?? startWithPolicy();
+  return routed.delay?.()?.then(startWithPolicy) ?? startWithPolicy();
 }
 
 export function handleAdmitted(
   context: ServerContext,
-  request: Request,
+  routed: RoutedRequest,
   sender: RequestSender,
 ): Response | Promise<Response> {
-  const answer = context.router.handle(request);
+  const answer = routed.handle();
   const finish = () => withdraw(context, sender);
   if (answer instanceof Promise) answer.then(finish, finish);
   else finish();

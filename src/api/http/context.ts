@@ -26,15 +26,24 @@ export type RequestSender = {
 
 /** Answers requests. A running node, a node that is loading, and `keva ui` each have their own. */
 export interface RequestRouter {
+  /** Called once for each request, when its head has arrived. */
+  route(request: Request): RoutedRequest;
+}
+
+/** A request whose route is known, with the steps that its connection takes it through. */
+export interface RoutedRequest {
+  readonly request: Request;
+  /** Where the answer is counted. Read it after `checkHead`, `problem` or `handle`. */
   readonly counter: AnswerCounter;
   /** Absent if the router knows no callers. */
-  identify?(request: Request): RequestSender;
+  identify?(): RequestSender;
   /** Returns the response to a request that is refused before its body is read, or null. */
-  checkHead(request: Request): Response | null;
+  checkHead(): Response | null;
   /** Returns a promise that the request must await before it is handled, or null. */
-  delay?(request: Request): Promise<void> | null;
-  problem(request: Request, error: HttpError): Response;
-  handle(request: Request): Response | Promise<Response>;
+  delay?(): Promise<void> | null;
+  /** Builds an error response in the format that the route uses. */
+  problem(error: HttpError): Response;
+  handle(): Response | Promise<Response>;
 }
 
 /** Returns a promise that requests must await while the access policy reloads, or else null. */

@@ -7,7 +7,7 @@
  */
 
 import { AssertionError, limits, type Log, ok, type Result } from "../../base/mod.ts";
-import type { RequestSender } from "./context.ts";
+import type { RequestRouter, RequestSender, RoutedRequest } from "./context.ts";
 import { accountOf, type Caller, nobody, type Service } from "../service/mod.ts";
 import type { AnswerCounter, HttpCounters } from "./counters.ts";
 import { type HttpError, refusal } from "./errors.ts";
@@ -57,18 +57,16 @@ type Entry = {
 };
 type Methods = ReadonlyMap<string, Entry>;
 
-export class Router {
+export class Router implements RequestRouter {
   /** Whether a proxy has sent a request that it would not have repeated on another node. */
   hasUnrepeatableRequests = false;
-  readonly #options: RouterOptions;
+  readonly options: RouterOptions;
   readonly #paths = new Map<string, Map<string, Entry>>();
   /** Routes whose path ends in a key, except {@link KEY_ROUTE_PATH}, which is looked up first. */
   readonly #prefixes: (readonly [prefix: string, Methods])[];
-  #counter: AnswerCounter;
 
   constructor(options: RouterOptions) {
-    this.#options = options;
-    this.#counter = options.counters.other;
+    this.options = options;
     for (const route of options.routes) {
       const { method, path, query = {} } = route;
       const entry = {
@@ -87,124 +85,8 @@ export class Router {
       .map(([path, methods]) => [path.slice(0, -KEY_PLACEHOLDER.length), methods]);
   }
 
-  /** The metrics counter of the route that the most recent request matched. */
-  get counter(): AnswerCounter {
-    return this.#counter;
-  }
-
-  identify(request: Request): RequestSender {
-    const found = this.#match(request);
-    const route = "status" in found ? null : found.route;
-    const identified = route && this.#callerOf(request, route);
-    const caller = identified?.ok ? identified.value : request.anonymous ?? nobody;
-    return {
-      caller,
-      account: accountOf(caller),
-      isPublic: !identified?.ok || route?.permission === "public",
-      // An administrative request without a stamp counts as made when its handler starts.
-      waitMsMax: route?.permission === "admin"
-        ? limits.adminWaitMsMax
-        : this.#options.service.requestTimeoutMs,
-      mayStay: route !== null && this.#options.service.isOut &&
-        this.#treatmentOf({ route, request }, caller) === "serve",
-    };
-  }
-
-  delay(request: Request): Promise<void> | null {
-    if (!this.#waitsForJoin(request)) return null;
-    const { service } = this.#options;
-    return service.waitFor(() => service.outage?.code !== "joining", PROXY_WAIT_MS);
-  }
-
-  /** The response to a request that is refused before its body is read, or null. */
-  checkHead(request: Request): Response | null {
-    const found = this.#find(request);
-    if ("status" in found) return found;
-    const { route } = found;
-    const caller = this.#callerOf(request, route);
-    // A joining node may not know the token yet.
-    return caller.ok || this.#waitsForJoin(request)
-      ? null
-      : problemOf(route, request, caller.error);
-  }
-
-  /** Builds an error response in the format that the route of the request uses. */
-  problem(request: Request, error: HttpError): Response {
-    const found = this.#find(request);
-    return "status" in found ? problemResponse(error) : problemOf(found.route, request, error);
-  }
-
-  handle(request: Request): Response | Promise<Response> {
-    const found = this.#find(request);
-    if ("status" in found) return found;
-    const { route } = found;
-    const { service, counters } = this.#options;
-    const caller = this.#callerOf(request, route);
-    if (!caller.ok) return problemOf(route, request, caller.error);
-    const foreign = checkForeignPage(request);
-    if (foreign !== null) return problemOf(route, request, foreign);
-    const target = found.target ?? found.parseTarget(request.target);
-    if (!target.ok) return problemOf(route, request, target.error);
-    const outage = this.#checkOutage({ route, request }, caller.value);
-    if (outage !== null) return problemOf(route, request, outage);
-    try {
-      const answer = route.handle(request, service, caller.value, target.value, counters);
-      return answer instanceof Promise
-        ? answer.catch((error) => this.#mistake(route, request, error))
-        : answer;
-    } catch (error) {
-      return this.#mistake(route, request, error);
-    }
-  }
-
-  #checkOutage(arrival: Arrival, caller: Caller): HttpError | null {
-    const { service } = this.#options;
-    this.hasUnrepeatableRequests ||= isUnrepeatable(arrival);
-    if (!service.isOut) return null;
-    return this.#treatmentOf(arrival, caller) === "refuse" ? service.outage : null;
-  }
-
-  #treatmentOf(arrival: Arrival, { roles }: Caller): Treatment {
-    const { service: { departure, outageMs }, sharedHosts = [] } = this.#options;
-    return treatmentOf(arrival, { departure, outageMs, sharedHosts, roles });
-  }
-
-  #waitsForJoin(request: Request): boolean {
-    if (this.#options.service.outage?.code !== "joining") return false;
-    const found = this.#match(request);
-    return "route" in found && isUnrepeatable({ route: found.route, request });
-  }
-
-  /** Identifies the caller. Credentials are not read on public routes or without access control. */
-  #callerOf(
-    request: Request,
-    { permission, authorization }: Endpoint,
-  ): Result<Caller, HttpError> {
-    const { service } = this.#options;
-    const { certified, fingerprint, anonymous = nobody } = request;
-    if (!service.guarded || permission === "public") return ok(anonymous);
-    const identified = service.identify({
-      certified,
-      fingerprint,
-      authorization: authorization ? authorization(request) : request.header("authorization"),
-    });
-    return identified.ok && identified.value === nobody ? ok(anonymous) : identified;
-  }
-
-  #find(request: Request): Entry | Response {
-    const found = this.#checkCluster(request) ?? this.#match(request);
-    this.#counter = "status" in found ? this.#options.counters.other : found.counterOf(request);
-    return found;
-  }
-
-  /** Refuses a request that names another cluster, whose member may have had this address. */
-  #checkCluster(request: Request): Response | null {
-    const wanted = request.header("keva-origin");
-    if (wanted === null) return null;
-    const { origin } = this.#options.service.position;
-    if (wanted === origin) return null;
-    const detail = "This node is not a member of the cluster that Keva-Origin names.";
-    return problemResponse(refusal("nodeElsewhere", detail), { "Keva-Origin": "other" });
+  route(request: Request): RoutedRequest {
+    return new NodeRequest(this, request, this.#match(request));
   }
 
   #match(request: Request): Entry | Response {
@@ -221,14 +103,148 @@ export class Router {
     // A path without a key is cheap to parse, so an invalid query is refused before the body is
     // read.
     const target = entry.parseTarget(request.target);
-    return target.ok ? { ...entry, target } : problemOf(entry.route, request, target.error);
+    if (!target.ok) return refusalFor({ route: entry.route, request }, target.error);
+    return { ...entry, target };
+  }
+}
+
+/**
+ * The route of a request is fixed. Its caller and the cluster are looked up at each step, because a
+ * token may be revoked, or the node may join, while the request waits for its body or its turn.
+ */
+class NodeRequest implements RoutedRequest {
+  readonly request: Request;
+  counter: AnswerCounter;
+  readonly #router: Router;
+  /** The route, or the response if the request has none. */
+  readonly #match: Entry | Response;
+
+  constructor(router: Router, request: Request, match: Entry | Response) {
+    this.request = request;
+    this.counter = router.options.counters.other;
+    this.#router = router;
+    this.#match = match;
   }
 
-  #mistake(route: Endpoint, request: Request, error: unknown): Response {
+  identify(): RequestSender {
+    const { request } = this;
+    const { service } = this.#router.options;
+    const route = "status" in this.#match ? null : this.#match.route;
+    const identified = route && this.#callerOf(route);
+    const caller = identified?.ok ? identified.value : request.anonymous ?? nobody;
+    return {
+      caller,
+      account: accountOf(caller),
+      isPublic: !identified?.ok || route?.permission === "public",
+      // An administrative request without a stamp counts as made when its handler starts.
+      waitMsMax: route?.permission === "admin" ? limits.adminWaitMsMax : service.requestTimeoutMs,
+      mayStay: route !== null && service.isOut &&
+        this.#treatmentOf({ route, request }, caller) === "serve",
+    };
+  }
+
+  delay(): Promise<void> | null {
+    if (!this.#waitsForJoin()) return null;
+    const { service } = this.#router.options;
+    return service.waitFor(() => service.outage?.code !== "joining", PROXY_WAIT_MS);
+  }
+
+  checkHead(): Response | null {
+    const found = this.#destination();
+    if ("status" in found) return found;
+    const caller = this.#callerOf(found.route);
+    // A joining node may not know the token yet.
+    return caller.ok || this.#waitsForJoin() ? null : this.#refuse(found.route, caller.error);
+  }
+
+  problem(error: HttpError): Response {
+    const found = this.#destination();
+    return "status" in found ? problemResponse(error) : this.#refuse(found.route, error);
+  }
+
+  handle(): Response | Promise<Response> {
+    const found = this.#destination();
+    if ("status" in found) return found;
+    const { route } = found;
+    const { request } = this;
+    const { service, counters } = this.#router.options;
+    const caller = this.#callerOf(route);
+    if (!caller.ok) return this.#refuse(route, caller.error);
+    const foreign = checkForeignPage(request);
+    if (foreign !== null) return this.#refuse(route, foreign);
+    const target = found.target ?? found.parseTarget(request.target);
+    if (!target.ok) return this.#refuse(route, target.error);
+    const outage = this.#checkOutage({ route, request }, caller.value);
+    if (outage !== null) return this.#refuse(route, outage);
+    try {
+      const answer = route.handle(request, service, caller.value, target.value, counters);
+      return answer instanceof Promise
+        ? answer.catch((error) => this.#mistake(route, error))
+        : answer;
+    } catch (error) {
+      return this.#mistake(route, error);
+    }
+  }
+
+  #checkOutage(arrival: Arrival, caller: Caller): HttpError | null {
+    const { service } = this.#router.options;
+    this.#router.hasUnrepeatableRequests ||= isUnrepeatable(arrival);
+    if (!service.isOut) return null;
+    return this.#treatmentOf(arrival, caller) === "refuse" ? service.outage : null;
+  }
+
+  #treatmentOf(arrival: Arrival, { roles }: Caller): Treatment {
+    const { service: { departure, outageMs }, sharedHosts = [] } = this.#router.options;
+    return treatmentOf(arrival, { departure, outageMs, sharedHosts, roles });
+  }
+
+  #waitsForJoin(): boolean {
+    return this.#router.options.service.outage?.code === "joining" && "route" in this.#match &&
+      isUnrepeatable({ route: this.#match.route, request: this.request });
+  }
+
+  /** Identifies the caller. Credentials are not read on public routes or without access control. */
+  #callerOf({ permission, authorization }: Endpoint): Result<Caller, HttpError> {
+    const { request } = this;
+    const { service } = this.#router.options;
+    const { certified, fingerprint, anonymous = nobody } = request;
+    if (!service.guarded || permission === "public") return ok(anonymous);
+    const identified = service.identify({
+      certified,
+      fingerprint,
+      authorization: authorization ? authorization(request) : request.header("authorization"),
+    });
+    return identified.ok && identified.value === nobody ? ok(anonymous) : identified;
+  }
+
+  /** The route, or the response that the request gets instead. It also selects the counter. */
+  #destination(): Entry | Response {
+    const found = this.#checkCluster() ?? this.#match;
+    const { counters } = this.#router.options;
+    this.counter = "status" in found ? counters.other : found.counterOf(this.request);
+    return found;
+  }
+
+  /** Refuses a request that names another cluster, whose member may have had this address. */
+  #checkCluster(): Response | null {
+    const wanted = this.request.header("keva-origin");
+    if (wanted === null) return null;
+    const { origin } = this.#router.options.service.position;
+    if (wanted === origin) return null;
+    const detail = "This node is not a member of the cluster that Keva-Origin names.";
+    return problemResponse(refusal("nodeElsewhere", detail), { "Keva-Origin": "other" });
+  }
+
+  #refuse(route: Endpoint, error: HttpError): Response {
+    return refusalFor({ route, request: this.request }, error);
+  }
+
+  #mistake(route: Endpoint, error: unknown): Response {
     const reason = error instanceof Error ? error.message : String(error);
-    this.#options.log.error("request failed", { method: route.method, path: route.path, reason });
+    const { log } = this.#router.options;
+    log.error("request failed", { method: route.method, path: route.path, reason });
     if (error instanceof AssertionError) throw error;
-    return problemOf(route, request, {
+    return this.#refuse(route, {
       code: "internal",
       effect: mayChange(route) ? "unknown" : "none",
       detail: "The log of the node has the reason.",
@@ -271,10 +287,6 @@ function checkForeignPage(request: Request): HttpError | null {
     quoteForErrorMessage(origin)
   } must post a type that no form has, such as application/json.`;
   return refusal("contentTypeInvalid", detail);
-}
-
-function problemOf(route: Endpoint, request: Request, error: HttpError): Response {
-  return refusalFor({ route, request }, error);
 }
 
 function withoutRoute(method: string, methods: Methods | undefined, path = ""): Response {

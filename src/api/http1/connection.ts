@@ -30,7 +30,7 @@ import {
   unknownSender,
   withdraw,
 } from "../http/admission.ts";
-import type { RequestSender, ServerContext } from "../http/context.ts";
+import type { RequestSender, RoutedRequest, ServerContext } from "../http/context.ts";
 import type { UnsentAnswer } from "../http/unsent_answers.ts";
 import type { AnswerCounter } from "../http/counters.ts";
 import type { HttpLimits } from "../http/limits.ts";
@@ -91,9 +91,10 @@ export class ServerConnection implements UnsentAnswer {
   #stream: Pick<ResponseStream, "end" | "heldBytes"> | null = null;
   #http2: Http2Connection | null = null;
   readonly #place: ConnectionPlace;
-  /** The sender of the latest request, and whether that request is still being read. */
+  /** The sender of the latest request. */
   #sender: RequestSender;
-  #isIdentified = false;
+  /** The request whose body is being read. */
+  #incomplete: RoutedRequest | null = null;
   /** The latest caller with a name, for which the connection is counted. */
   #lastCaller: Caller;
   /** The bytes of the pending responses, and of the piece of a stream that is being written. */
@@ -254,16 +255,18 @@ export class ServerConnection implements UnsentAnswer {
           else if (!await this.#fill()) return;
           break;
         case "head": {
-          const refused = this.#identify() ?? this.#context.router.checkHead(this.#reader);
+          const routed = this.#incomplete = this.#context.router.route(this.#reader);
+          const refused = this.#identify(routed) ?? routed.checkHead();
           if (refused === null && !this.#reader.awaitsContinue) {
             this.#reader.acceptBody(this.#sender);
-          } else await this.#decide(refused);
+          } else await this.#decide(routed, refused);
           break;
         }
         case "request": {
-          const refused = this.#isIdentified ? null : this.#identify();
-          this.#isIdentified = false;
-          const flushed = refused === null ? this.#dispatch() : this.#decide(refused);
+          const routed = this.#incomplete ?? this.#context.router.route(this.#reader);
+          const refused = this.#incomplete === null ? this.#identify(routed) : null;
+          this.#incomplete = null;
+          const flushed = refused === null ? this.#dispatch(routed) : this.#decide(routed, refused);
           if (flushed !== null) await flushed;
           break;
         }
@@ -281,12 +284,11 @@ export class ServerConnection implements UnsentAnswer {
   }
 
   /** Finds the sender of a new request. Returns a refusal if it may not have this connection. */
-  #identify(): Response | null {
-    this.#isIdentified = true;
-    this.#sender = this.#context.router.identify?.(this.#reader) ?? this.#sender;
+  #identify(routed: RoutedRequest): Response | null {
+    this.#sender = routed.identify?.() ?? this.#sender;
     if (this.#sender.caller.name !== null) this.#lastCaller = this.#sender.caller;
     const noRoom = this.#place.claim(this.#sender);
-    return noRoom && this.#context.router.problem(this.#reader, noRoom);
+    return noRoom && routed.problem(noRoom);
   }
 
   #serveHttp2(start: Omit<Http2Handover, "place">): Promise<void> {
@@ -314,10 +316,10 @@ export class ServerConnection implements UnsentAnswer {
   }
 
   /** Sends `refused` if it is set. Otherwise accepts the body, with `100 Continue` if asked. */
-  async #decide(refused: Response | null): Promise<void> {
+  async #decide(routed: RoutedRequest, refused: Response | null): Promise<void> {
     const reader = this.#reader;
     if (refused !== null) {
-      this.#push(withConnectionClose(refused));
+      this.#push(routed, withConnectionClose(refused));
       return await this.#flush();
     }
     if (reader.awaitsContinue) {
@@ -330,42 +332,39 @@ export class ServerConnection implements UnsentAnswer {
   }
 
   /** Starts handling a request. If a promise is returned, the next request must wait for it. */
-  #dispatch(): Promise<void> | null {
+  #dispatch(routed: RoutedRequest): Promise<void> | null {
     const safe = SAFE_METHODS.includes(this.#reader.method);
-    if (!safe && this.#pending.length > 0) return this.#dispatchAfterFlush();
-    const admitted = admit(this.#context, this.#reader, this.#sender);
-    if (admitted !== null) return this.#dispatchWhen(admitted);
-    this.#handle(null);
+    if (!safe && this.#pending.length > 0) return this.#dispatchAfterFlush(routed);
+    const admitted = admit(this.#context, routed, this.#sender);
+    if (admitted !== null) return this.#dispatchWhen(routed, admitted);
+    this.#handle(routed, null);
     const mayGoOn = safe && this.#pending.length < this.#context.limits.pipelinedRequestsMax;
     return mayGoOn ? null : this.#flush();
   }
 
-  async #dispatchAfterFlush(): Promise<void> {
+  async #dispatchAfterFlush(routed: RoutedRequest): Promise<void> {
     await this.#flush();
-    if (!this.#over) await this.#dispatch();
+    if (!this.#over) await this.#dispatch(routed);
   }
 
-  async #dispatchWhen(admitted: Promise<HttpError | null>): Promise<void> {
+  async #dispatchWhen(routed: RoutedRequest, admitted: Promise<HttpError | null>): Promise<void> {
     this.#enter("serving");
     const refused = await admitted;
     if (this.#over) return refused === null ? withdraw(this.#context, this.#sender) : undefined;
-    this.#handle(refused);
+    this.#handle(routed, refused);
     await this.#flush();
   }
 
-  #handle(refused: HttpError | null): void {
-    const [context, request] = [this.#context, this.#reader];
-    this.#push(
-      refused === null
-        ? handleAdmitted(context, request, this.#sender)
-        : context.router.problem(request, refused),
-    );
-    request.finish();
+  #handle(routed: RoutedRequest, refused: HttpError | null): void {
+    const answer = refused === null
+      ? handleAdmitted(this.#context, routed, this.#sender)
+      : routed.problem(refused);
+    this.#push(routed, answer);
+    this.#reader.finish();
   }
 
-  #push(answer: Response | Promise<Response>): void {
+  #push({ counter }: RoutedRequest, answer: Response | Promise<Response>): void {
     const { method, keepAlive, minorVersion } = this.#reader;
-    const { counter } = this.#context.router;
     const headOnly = method === "HEAD";
     const pending = { answer, counter, headOnly, keepAlive, minorVersion, heldBytes: undefined };
     // A pipelined response takes memory while those before it are being written.

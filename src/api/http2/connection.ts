@@ -307,7 +307,8 @@ export class Http2Connection implements StreamConnectionContext {
     const { requests, router, streams, clock } = this.context;
     const request = new Http2Request(fields.value, requests, this.#connection);
     request.anonymous = this.#place.anonymous;
-    const from = (request.error === null && router.identify?.(request)) ||
+    const routed = router.route(request);
+    const from = (request.error === null && routed.identify?.()) ||
       unknownSender(this.#place.anonymous);
     if (this.#phase === "finishing" || !this.#hasPlace(from.account)) {
       this.#countControlFrame();
@@ -317,7 +318,7 @@ export class Http2Connection implements StreamConnectionContext {
     const noRoom = this.#refused === null ? this.#place.claim(from) : null;
     if (noRoom !== null) this.refuse(problemResponse(noRoom));
     if (from.caller.name !== null) this.#lastCaller = from.caller;
-    const stream = new Stream(id, { request, from }, this);
+    const stream = new Stream(id, { request, routed, from }, this);
     stream.isCounted = this.#streams.size >= limits.streamsPerConnectionMin;
     if (stream.isCounted) streams.add(from.account, 1);
     if (this.#renewal.isDue(this.#streams)) this.#streams = new Map(this.#streams);

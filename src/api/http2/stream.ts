@@ -14,7 +14,7 @@
 import { type Account, AssertionError, EMPTY, latin1Bytes, NetworkError } from "../../base/mod.ts";
 import { BodyBuffer } from "../http/body_buffer.ts";
 import { admit, handleAdmitted, withdraw } from "../http/admission.ts";
-import type { RequestSender, ServerContext } from "../http/context.ts";
+import type { RequestSender, RoutedRequest, ServerContext } from "../http/context.ts";
 import type { UnsentAnswer } from "../http/unsent_answers.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { ETCD_GO_CLIENT_RETRY_MESSAGE, isFromGoClient } from "../http/go_client.ts";
@@ -94,6 +94,7 @@ export class Stream implements SendingStream, UnsentAnswer {
   readonly from: RequestSender;
   readonly #owner: StreamConnectionContext;
   readonly #request: Http2Request;
+  readonly #routed: RoutedRequest;
   #phase: "body" | "serving" | "responding" | "lingering" | "closed" = "body";
   #isRequestComplete = false;
   #isHandling = false;
@@ -123,12 +124,17 @@ export class Stream implements SendingStream, UnsentAnswer {
 
   constructor(
     id: number,
-    { request, from }: { request: Http2Request; from: RequestSender },
+    { request, routed, from }: {
+      request: Http2Request;
+      routed: RoutedRequest;
+      from: RequestSender;
+    },
     owner: StreamConnectionContext,
   ) {
     this.id = id;
     this.from = from;
     this.#request = request;
+    this.#routed = routed;
     this.#owner = owner;
     this.sendWindow = owner.initialWindow;
   }
@@ -182,10 +188,10 @@ export class Stream implements SendingStream, UnsentAnswer {
 
   /** Refuses the request before its body has arrived, or asks for the body. */
   #awaitBody(): void {
-    const { context: { router, clock }, sender } = this.#owner;
-    const refused = router.checkHead(this.#request);
+    const { context: { clock }, sender } = this.#owner;
+    const refused = this.#routed.checkHead();
     if (refused !== null) {
-      router.counter.answered(refused.countedStatus ?? refused.status, 0);
+      this.#routed.counter.answered(refused.countedStatus ?? refused.status, 0);
       return this.#respond(refused);
     }
     this.#waitingSince = clock.now();
@@ -262,10 +268,10 @@ export class Stream implements SendingStream, UnsentAnswer {
 
   async handle(): Promise<void> {
     const { context } = this.#owner;
-    const { router, clock } = context;
+    const { clock } = context;
     const startMs = clock.now();
     this.#isHandling = true;
-    const admitted = admit(context, this.#request, this.from);
+    const admitted = admit(context, this.#routed, this.from);
     const refused = admitted && await admitted;
     if (this.#phase === "closed") {
       if (refused === null) withdraw(context, this.from);
@@ -273,9 +279,9 @@ export class Stream implements SendingStream, UnsentAnswer {
       return this.#release();
     }
     const answer = refused === null
-      ? handleAdmitted(context, this.#request, this.from)
-      : router.problem(this.#request, refused);
-    const { counter } = router;
+      ? handleAdmitted(context, this.#routed, this.from)
+      : this.#routed.problem(refused);
+    const { counter } = this.#routed;
     let response = await answer;
     counter.answered(response.countedStatus ?? response.status, clock.now() - startMs);
     if (response.deferred !== undefined) response = await this.#awaitDeferred(response);
@@ -439,7 +445,7 @@ export class Stream implements SendingStream, UnsentAnswer {
   }
 
   #fail(error: HttpError): void {
-    this.#respond(this.#owner.context.router.problem(this.#request, error));
+    this.#respond(this.#routed.problem(error));
   }
 
   #respond(response: Response): void {

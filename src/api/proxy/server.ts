@@ -14,9 +14,9 @@ import {
   type Log,
   type Random,
 } from "../../base/mod.ts";
-import type { RequestRouter } from "../http/context.ts";
+import type { RequestRouter, RoutedRequest } from "../http/context.ts";
 import { HttpCounters } from "../http/counters.ts";
-import { type HttpError, refusal } from "../http/errors.ts";
+import { refusal } from "../http/errors.ts";
 import { httpLimits } from "../http/limits.ts";
 import type { Request } from "../http/request.ts";
 import { jsonResponse, problemResponse, type Response } from "../http/response.ts";
@@ -72,7 +72,6 @@ export async function servePageProxy(options: PageProxyOptions): Promise<PagePro
 }
 
 class ProxyRouter implements RequestRouter {
-  readonly counter = { answered: () => {} };
   readonly #files = new PageFiles();
   readonly #sessions: Sessions;
   readonly #upstream: Upstream;
@@ -82,18 +81,19 @@ class ProxyRouter implements RequestRouter {
     this.#upstream = upstream;
   }
 
-  checkHead(request: Request): Response | null {
-    const isOpen = splitTarget(request.target).path === SESSION_PATH;
-    return isOpen ? null : this.#checkSession(request);
+  route(request: Request): RoutedRequest {
+    const { path } = splitTarget(request.target);
+    return {
+      request,
+      counter: { answered: () => {} },
+      checkHead: () => path === SESSION_PATH ? null : this.#checkSession(request),
+      problem: problemResponse,
+      handle: () => this.#handle(request, path),
+    };
   }
 
-  problem(_request: Request, error: HttpError): Response {
-    return problemResponse(error);
-  }
-
-  handle(request: Request): Response | Promise<Response> {
+  #handle(request: Request, path: string): Response | Promise<Response> {
     const { method, target } = request;
-    const { path } = splitTarget(target);
     if (method === "POST" && path === SESSION_PATH) return this.#redeem(request);
     if (method === "GET" || method === "HEAD") {
       if (path === "/" || path === "/ui") return redirectToPage();

@@ -51,7 +51,7 @@ export class InProcessHttp {
     signal.throwIfAborted();
     const header = (name: string) => headers.get(name);
     const answer = await this.#settled(
-      await this.#router.handle({ method, target, body, header }),
+      await this.#router.route({ method, target, body, header }).handle(),
       signal,
     );
     if (signal.aborted && answer.stream !== undefined) {

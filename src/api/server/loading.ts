@@ -5,7 +5,7 @@
 
 import { limits, untilDeadline } from "../../base/mod.ts";
 import type { Service } from "../service/mod.ts";
-import type { RequestRouter } from "../http/context.ts";
+import type { RoutedRequest } from "../http/context.ts";
 import { HttpCounters } from "../http/counters.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { httpLimits } from "../http/limits.ts";
@@ -37,29 +37,26 @@ export async function serveWhileLoading(
   const counters = new HttpCounters();
   const loaded = Promise.withResolvers<void>();
   let successor: Router | undefined;
-  const waits = (request: Request): boolean => {
+  const routeRequest = (request: Request): RoutedRequest => {
     const route = routeOf(request);
-    return route !== undefined && isUnrepeatable({ route, request });
-  };
-  const problem = (request: Request, error: HttpError): Response => {
-    const route = routeOf(request);
-    return route ? refusalFor({ route, request }, error) : problemResponse(error);
-  };
-  const answer = (request: Request): Response =>
-    isProbe(request) ? textResponse(200, "ok") : problem(request, LOADING);
-  const router: RequestRouter = {
-    counter: counters.other,
-    checkHead: (request) => waits(request) ? null : answer(request),
-    delay: (request) =>
-      waits(request) ? untilDeadline(clock, loaded.promise, clock.now() + PROXY_WAIT_MS) : null,
-    handle: (request) => successor && waits(request) ? successor.handle(request) : answer(request),
-    problem,
+    const waits = route !== undefined && isUnrepeatable({ route, request });
+    const problem = (error: HttpError): Response =>
+      route ? refusalFor({ route, request }, error) : problemResponse(error);
+    const answer = (): Response => isProbe(request) ? textResponse(200, "ok") : problem(LOADING);
+    return {
+      request,
+      counter: counters.other,
+      checkHead: () => waits ? null : answer(),
+      delay: () => waits ? untilDeadline(clock, loaded.promise, clock.now() + PROXY_WAIT_MS) : null,
+      handle: () => successor && waits ? successor.route(request).handle() : answer(),
+      problem,
+    };
   };
   const server = await serveConnections({
     ...options,
     limits: httpLimits(limits.valueBytesCeiling, options.limits ?? {}),
     paths: pathsByEndpointFlag,
-    router,
+    router: { route: routeRequest },
     counters,
   });
   server.setOutage(true); // so that no client keeps a connection to this server

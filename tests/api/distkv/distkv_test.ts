@@ -17,12 +17,12 @@ Deno.test("POST /key says that a write was repeated", async () => {
   const router = new Router({ routes, service, log, counters: new HttpCounters() });
   const once = { "idempotency-key": "order-17" } as Record<string, string>;
   const post = () =>
-    router.handle({
+    router.route({
       method: "POST",
       target: latin1Bytes("/key"),
       body: utf8('{"a":"1"}'),
       header: (name) => once[name] ?? null,
-    });
+    }).handle();
   const replayed = async () => (await post()).headers?.["Idempotency-Replayed"];
   assert.equal((await post()).status, 200);
   assert.equal(await replayed(), "true");

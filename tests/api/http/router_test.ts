@@ -45,7 +45,7 @@ function to(method: string, target: string): Request {
   return { method, target: latin1Bytes(target), body, header: () => null };
 }
 
-Deno.test("Router.handle() returns 500 for an exception, and only logs its message", async () => {
+Deno.test("the router returns 500 for an exception, and only logs its message", async () => {
   const { router, lines } = broken(new TypeError("secret"));
   for (
     const [method, path, effect] of [
@@ -58,7 +58,7 @@ Deno.test("Router.handle() returns 500 for an exception, and only logs its messa
       ["POST", "/v1/upgrade/finish", "unknown"],
     ] as const
   ) {
-    const answer = await router.handle(to(method, path));
+    const answer = await router.route(to(method, path)).handle();
     assert.equal(answer.status, 500);
     assert.match(answer.body as string, new RegExp(`"effect":"${effect}"`));
     assert.doesNotMatch(answer.body as string, /secret/);
@@ -67,11 +67,11 @@ Deno.test("Router.handle() returns 500 for an exception, and only logs its messa
   assert.match(lines[0] as string, /secret/);
 });
 
-Deno.test("Router.handle() does not catch failed assertions", async () => {
+Deno.test("the router does not catch failed assertions", async () => {
   const { router } = broken(new AssertionError("planted"));
-  assert.throws(() => router.handle(to("GET", "/livez")), AssertionError);
+  assert.throws(() => router.route(to("GET", "/livez")).handle(), AssertionError);
   await assert.rejects(
-    async () => await router.handle(to("GET", "/v1/storage/key/a")),
+    async () => await router.route(to("GET", "/v1/storage/key/a")).handle(),
     AssertionError,
   );
 });
@@ -114,7 +114,7 @@ Deno.test("every route states the permission that the service checks", async () 
     const target = `${path.replace("{key}", String(key?.example))}?${parameters.join("&")}`;
     const example = body?.example ?? "";
     const text = typeof example === "string" ? example : JSON.stringify(example);
-    const { status } = await router.handle({ ...to(method, target), body: utf8(text) });
+    const { status } = await router.route({ ...to(method, target), body: utf8(text) }).handle();
     const isOpen = permission === "public" || permission === "own";
     const served = id === "authority" ? 404 : 200; // This cluster has none.
     assert.equal(status, isOpen ? served : 403, `${method} ${target}`);

@@ -27,7 +27,7 @@ async function stepsOf(method: string, target: string, body: string): Promise<st
   const service = new Service({ replica, clock });
   const router = new Router({ routes, service, log: {} as Log, counters: new HttpCounters() });
   const request = { method, target: utf8(target), body: utf8(body), header: () => null };
-  assert.equal((await router.handle(request)).status, 200);
+  assert.equal((await router.route(request).handle()).status, 200);
   return steps;
 }
 
