@@ -8,7 +8,6 @@ import {
   limits,
   NO_ACCOUNT,
   ok,
-  type Result,
   sleep,
 } from "../../base/mod.ts";
 import { type Feature, hasFeature } from "../../model/mod.ts";
@@ -143,7 +142,7 @@ export class Commands {
     command: Command,
     options: CommandOptions,
   ): Answer<ExecutedCommand> {
-    const { caller, check } = permission;
+    const { caller } = permission;
     const deadlineAt = this.deadline(options);
     let named = command;
     const { idempotencyKey } = options;
@@ -163,7 +162,8 @@ export class Commands {
     if (!this.#hasCaughtUp && (caller.name !== null || this.#access.guarded)) {
       const failed = await linearize(this.#replica, deadlineAt);
       if (failed === null) this.#hasCaughtUp = true;
-      const refused = failed ?? check();
+      // What follows may reveal the type of a key, or wait in the queue, before `#submit` decides.
+      const refused = failed ?? permission.recheck();
       if (refused !== null) return err(refused);
     }
     const { state } = this.#replica;
@@ -213,8 +213,7 @@ export class Commands {
       const refused = await this.writes.enter(account, bytes, deadlineAt);
       if (refused !== null) return err(refused);
       try {
-        const denied = permission.recheck();
-        return denied === null ? await this.#submit(permission, command, deadlineAt) : err(denied);
+        return await this.#submit(permission, command, deadlineAt);
       } finally {
         this.writes.leave(account, bytes);
       }
@@ -238,16 +237,20 @@ export class Commands {
     });
   }
 
-  /** Submits a command, and again if it names a lease that this node did not know yet. */
+  /**
+   * Hands a command to the node if the present rules allow it, whatever it has waited for. It does so
+   * again if the command names a lease that this node did not know yet.
+   */
   async #submit(
-    { caller, check }: PermissionCheck,
+    permission: PermissionCheck,
     command: Command,
     deadlineAt: number,
-  ): Promise<Result<Outcome, ServiceError>> {
+  ): Answer<Outcome> {
+    const { caller } = permission;
     while (true) {
       const sender = this.#senderOf(caller, command);
-      // The check must see the very state that `sender.asOf` names.
-      const denied = sender && check();
+      // Leases change without the rules, and the check must see the very state that `asOf` names.
+      const denied = sender ? permission.check() : permission.recheck();
       if (denied) return err(denied);
       const author = command.author ?? this.#authorOf(caller, command);
       const signed = author === null ? command : { ...command, author };

@@ -30,7 +30,8 @@ async function setUp(later = DENIED) {
   assert.ok(policy.ok);
   const authentication = new Authentication({ replica, hash: nativeHash(), required: true });
   const access = new GuardedAccess(authentication, policy.value);
-  const service = new Service({ replica, clock: new VirtualClock(), access });
+  const clock = new VirtualClock();
+  const service = new Service({ replica, clock, access });
   replica.store("app/secret/pin", utf8("41"));
   const deny = (): void => {
     next = rules(later);
@@ -46,7 +47,7 @@ async function setUp(later = DENIED) {
     gate.resolve();
     return await answer;
   };
-  return { replica, service, deny, during };
+  return { replica, clock, service, deny, during };
 }
 
 function reading(request: Partial<TransactRequest>): TransactRequest {
@@ -126,6 +127,20 @@ Deno.test("the first write after a start is judged by the rules that the node ha
     const { code, effect } = answer.ok ? assert.fail(String(write)) : answer.error;
     assert.deepEqual([code, effect, replica.commands.length], ["forbidden", "none", 1]);
   }
+});
+
+Deno.test("a write that is sent again after a change of leader is judged by the new rules", async () => {
+  const { service, replica, clock, deny } = await setUp("p, ann, *, consume\n");
+  assert.ok((await service.delete(ANN, KEY)).ok);
+  replica.failure = { code: "leaderChanged", effect: "none", reason: "n2 leads", leader: null };
+  const compacting = service.actions.compact(ANN, 1, {});
+  await clock.settle();
+  replica.failure = null;
+  deny();
+  await clock.advance(100);
+  const answer = await compacting;
+  const { code, effect } = answer.ok ? assert.fail("it was applied") : answer.error;
+  assert.deepEqual([code, effect, replica.commands.length], ["forbidden", "none", 2]);
 });
 
 Deno.test("writes wait for the cluster's rules only until that has succeeded once", async () => {
