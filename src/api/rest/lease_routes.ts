@@ -39,7 +39,7 @@ const key = {
   parse: (key: Uint8Array) => parseLeaseParameter(latin1Text(key), "The id"),
 };
 const owner = optionalTextParameter("Only the leases of this caller or address.", "ci");
-const ERRORS_OF_ONE = ["badTarget", "leaseMissing", "upgradeIncomplete"] as const;
+const ERRORS_OF_ONE = ["badTarget", "leaseMissing"] as const;
 
 export const leaseRoutes: readonly Route[] = [
   defineRoute({
@@ -63,10 +63,7 @@ export const leaseRoutes: readonly Route[] = [
     },
     headers: idempotencyHeader,
     responses: success("The new lease.", json(() => z.strictObject({ ...done, ...lease }))),
-    errors: [
-      ...[...IDEMPOTENCY_ERRORS, ...WRITE_ERRORS],
-      ...["leaseExists", "leaseLimit", "upgradeIncomplete"] as const,
-    ],
+    errors: [...IDEMPOTENCY_ERRORS, ...WRITE_ERRORS, "leaseExists", "leaseLimit"],
     async run({ service, caller, query: { id = 0n, ttl: ttlMs }, options }) {
       const granted = await service.leases.grant(caller, { id, ttlMs }, options);
       if (!granted.ok) return granted;
@@ -88,7 +85,7 @@ export const leaseRoutes: readonly Route[] = [
       "The leases.",
       json(() => z.strictObject({ revision: count, leases: z.array(z.strictObject(ownedLease)) })),
     ),
-    errors: [...READ_ERRORS, "upgradeIncomplete"],
+    errors: READ_ERRORS,
     async run({ service, caller, query, options }) {
       const listed = await service.leases.list(caller, options);
       if (!listed.ok) return listed;
@@ -119,7 +116,7 @@ export const leaseRoutes: readonly Route[] = [
       description: "The numbers of leases.",
       schema: () => z.strictObject({ revoked: count, left: count }),
     },
-    errors: [...ADMIN_CHANGE_ERRORS, "upgradeIncomplete"],
+    errors: ADMIN_CHANGE_ERRORS,
     run: ({ service, caller, query, options }) =>
       service.leases.revokeAllOf(caller, query.owner, options),
   }),

@@ -28,7 +28,7 @@ export const expiresHeader: ParameterDocs = {
 };
 
 /** The errors that a write with a lease can report. */
-export const LEASE_ERRORS = ["leaseMissing", "leaseLimit", "upgradeIncomplete"] as const;
+export const LEASE_ERRORS = ["leaseMissing", "leaseLimit"] as const;
 
 export function leaseParameter(what: string): ParameterDoc {
   return {

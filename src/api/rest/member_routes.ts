@@ -54,7 +54,7 @@ const to: QueryParameter<string> = {
   parse: (parameters) => ok(parameters.get("to") ?? ""),
 };
 
-const errors = [...ADMIN_CHANGE_ERRORS, "upgradeIncomplete", "memberRefused"] as const;
+const errors = [...ADMIN_CHANGE_ERRORS, "memberRefused"] as const;
 
 export const memberRoutes: readonly Route[] = [
   jsonRoute({

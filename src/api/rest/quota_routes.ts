@@ -57,7 +57,7 @@ export const quotaRoutes: readonly Route[] = [
       example: { quotaBytes: 104_857_600 },
       form: 'as {"quotaBytes": 104857600}',
     }),
-    errors: [...ADMIN_CHANGE_ERRORS, "bodyInvalid", "valueTooLarge", "upgradeIncomplete"],
+    errors: [...ADMIN_CHANGE_ERRORS, "bodyInvalid", "valueTooLarge"],
     run: ({ service, caller, query: { prefix }, body: { quotaBytes }, options }) =>
       service.quotas.set(caller, { prefix, quotaBytes }, options),
   }),
@@ -67,7 +67,7 @@ export const quotaRoutes: readonly Route[] = [
     id: "removeQuota",
     summary: "Remove the quota of a prefix",
     description: "The items stay. Only the quota of the cluster limits them afterwards.",
-    errors: [...ADMIN_CHANGE_ERRORS, "quotaMissing", "upgradeIncomplete"],
+    errors: [...ADMIN_CHANGE_ERRORS, "quotaMissing"],
     run: ({ service, caller, query: { prefix }, options }) =>
       service.quotas.set(caller, { prefix, quotaBytes: null }, options),
   }),

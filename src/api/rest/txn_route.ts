@@ -81,6 +81,7 @@ export const transactRoute: Route = defineRoute({
   responses: success("One of the branches was done.", json(answer)),
   errors: [
     ...[...KEY_ERRORS, ...IDEMPOTENCY_ERRORS, ...WRITE_ERRORS, ...LEASE_ERRORS],
+    "upgradeIncomplete",
     "quotaExceeded",
     ...[
       "bodyInvalid",
