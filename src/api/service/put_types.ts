@@ -4,6 +4,7 @@ import { err, ok, type Result } from "../../base/mod.ts";
 import { type StrictKind, typeMismatchText } from "../../model/mod.ts";
 import {
   type Command,
+  isWrite,
   type KvState,
   mapPuts,
   type Outcome,
@@ -23,7 +24,7 @@ export function withLocalTypes(command: Command, state: KvState): Result<Command
   const typed = mapPuts(command, (put) => {
     const former = state.find(put.key);
     // In a transaction, the put may never run, or follow a step that changes the type.
-    const value = former && put.keepsType === "always" && "mutations" in command &&
+    const value = former && put.keepsType === "always" && isWrite(command) &&
       state.values.readNow(former);
     const kept = withKeptType(value ? put : lenient(put), former, () => value as Uint8Array);
     if (!kept.ok) refused ??= typeMismatch(put.key, kept.error);

@@ -25,6 +25,7 @@ export {
 export {
   actionKindOf,
   isBlindWrite,
+  isWrite,
   keysReadBy,
   leasesNamedBy,
   recordsChangedBy,

@@ -43,6 +43,8 @@ export type FootprintVisitor = {
   readonly deleteRange?: (range: KeyRange) => void;
   /** An existing lease is renewed, is ended or gets an item. */
   readonly lease?: (id: LeaseId) => void;
+  /** The revision of a record is compared. */
+  readonly compareRecord?: (check: Extract<Check, RecordName>) => void;
   /** A record is set or deleted. */
   readonly record?: (mutation: Extract<Mutation, RecordName>) => void;
 };
@@ -64,6 +66,7 @@ function visitCheck(check: Check, visitor: FootprintVisitor): void {
     case "value":
       return visitor.read?.(check.key);
     case "record":
+      return visitor.compareRecord?.(check);
     case "revision":
     case "exists":
       return;
@@ -138,6 +141,11 @@ function visitAction(action: Action, visitor: FootprintVisitor): void {
     default:
       return action satisfies never;
   }
+}
+
+/** Whether the command has one list of mutations, unlike a transaction or an action. */
+export function isWrite(command: Command): boolean {
+  return "mutations" in command;
 }
 
 /** A write without checks reads no range, and at most the values that it replaces. */

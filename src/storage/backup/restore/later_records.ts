@@ -10,6 +10,7 @@ import {
   type RecordKind,
   type RecordSource,
   type StateRecord,
+  visitFootprint,
 } from "../../../state/kv/mod.ts";
 import type { BackupSource } from "../../mod.ts";
 import type { ChangeFile, FullFile } from "../format/chain.ts";
@@ -138,15 +139,15 @@ function apply(
   command: Command,
   { index, isAfterGap }: { readonly index: number; readonly isAfterGap: boolean },
 ): void {
-  if (!("mutations" in command)) return;
-  const holds = command.checks.every((check) =>
-    check.kind !== "record" ||
-    (records.record(check.of, check.name)?.revision ?? 0) === check.revision
-  );
-  if (!holds && !isAfterGap) return;
-  for (const one of command.mutations) {
-    if (one.kind === "deleteRecord") records.delete({ kind: one.of, name: one.name });
-    if (one.kind !== "setRecord") continue;
-    records.set({ kind: one.of, name: one.name, body: one.body.slice(), revision: index });
-  }
+  let holds = true;
+  visitFootprint(command, {
+    compareRecord({ of, name, revision }): void {
+      holds &&= (records.record(of, name)?.revision ?? 0) === revision;
+    },
+    record(one): void {
+      if (!holds && !isAfterGap) return;
+      if (one.kind === "deleteRecord") records.delete({ kind: one.of, name: one.name });
+      else records.set({ kind: one.of, name: one.name, body: one.body.slice(), revision: index });
+    },
+  });
 }
