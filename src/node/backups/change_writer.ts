@@ -50,16 +50,29 @@ export type ChangeWriterOptions = {
 type Run = { readonly since: Index; readonly through: Index; readonly at: number };
 
 /** A full backup that this node has seen in the store, and the change files that continue it. */
-type Chain = { readonly base: LastBackup; run: Run };
+type Chain = {
+  readonly base: LastBackup;
+  /** The base, and the change files that continue it, are all from this revision on. */
+  readonly neededSince: Index;
+  run: Run;
+};
+
+/** The path of the backup that the leader last looked for, and when it looks for it again. */
+type Look = { readonly path: string; readonly againAt: number };
 
 type Stage =
   /** The leader has yet to find out where the change files end. */
   | { readonly name: "findingBase" }
-  | { readonly name: "saving"; readonly chain: Chain }
+  | { readonly name: "saving"; readonly look: Look; readonly chain: Chain }
   /** The leader does not see the last backup, and continues the previous chain for a while. */
-  | { readonly name: "onOlderBase"; readonly chain: Chain; readonly unseenSince: number }
+  | {
+    readonly name: "onOlderBase";
+    readonly look: Look;
+    readonly chain: Chain;
+    readonly unseenSince: number;
+  }
   /** The leader sees no backup that it could continue, and saves nothing. */
-  | { readonly name: "withoutBase" };
+  | { readonly name: "withoutBase"; readonly look: Look; readonly formerBase: LastBackup | null };
 
 const STAGES = new Transitions<Stage["name"]>("continuous backup", {
   findingBase: ["saving", "withoutBase"],
@@ -97,13 +110,7 @@ export class ChangeWriter {
   readonly #context: NodeContext;
   readonly #options: ChangeWriterOptions;
   #stage: Stage = { name: "findingBase" };
-  /** The paths of the backups that were last looked for, and last found. */
-  #lookedFor = "";
-  #found = "";
   #isPlaceGone = false;
-  #lookAt = 0;
-  /** The chain's base, and the change files that continue it, are all from this revision on. */
-  #neededSince: number | undefined;
   /** The highest revision in any change file whose encryption keys differ from this node's. */
   #otherKeysThrough: Index = 0;
   #mustMakeRoom = false;
@@ -152,11 +159,11 @@ export class ChangeWriter {
   get #condition(): BackupCondition {
     const { missing } = this.#options;
     return backupConditionOf({
-      hasBase: this.#chain !== undefined,
       // If the nodes have separate backup directories (`isElsewhere`), use the result of the last
       // search, even if it was for an older backup. `unseen` resets with each new backup, although
       // this leader will probably not find that one either.
-      isUnseen: missing.isElsewhere ? this.#hasMissedLast : this.unseen !== undefined,
+      lacksBase: this.#stage.name === "withoutBase" &&
+        (missing.isElsewhere || this.unseen !== undefined),
       missing,
       hasFailed: this.isFailing,
       hasGap: this.#hasGap,
@@ -166,10 +173,6 @@ export class ChangeWriter {
 
   get #chain(): Chain | undefined {
     return "chain" in this.#stage ? this.#stage.chain : undefined;
-  }
-
-  get #hasMissedLast(): boolean {
-    return this.#stage.name === "onOlderBase" || this.#stage.name === "withoutBase";
   }
 
   get #isSlow(): boolean {
@@ -195,10 +198,11 @@ export class ChangeWriter {
 
   /** The last backup, if this node does not find it in the store. */
   get unseen(): Unseen | undefined {
-    const last = this.#options.last();
-    const isUnseen = this.#hasMissedLast && last.path === this.#lookedFor;
-    const hasBase = this.#chain !== undefined;
-    return isUnseen ? { last, wasSeen: last.path === this.#found, hasBase } : undefined;
+    const [stage, last] = [this.#stage, this.#options.last()];
+    if (stage.name === "findingBase" || stage.name === "saving") return undefined;
+    if (stage.look.path !== last.path) return undefined;
+    const hasBase = stage.name === "onOlderBase";
+    return { last, hasBase, wasSeen: !hasBase && stage.formerBase?.path === last.path };
   }
 
   /**
@@ -259,9 +263,11 @@ export class ChangeWriter {
   async #look(): Promise<Result<void, string>> {
     const { clock, self } = this.#context;
     const { plan, keeper, changes, reported, missing, onShared } = this.#options;
-    const last = this.#options.last();
-    if (last.path === this.#lookedFor && clock.now() < this.#lookAt) return ok();
-    const listed = await keeper.list(last, this.#chain && this.#neededSince);
+    const [stage, chain, last] = [this.#stage, this.#chain, this.#options.last()];
+    const isFresh = "look" in stage && stage.look.path === last.path &&
+      clock.now() < stage.look.againAt;
+    if (isFresh) return ok();
+    const listed = await keeper.list(last, chain?.neededSince);
     if (!listed.ok) {
       this.#isPlaceGone ||= listed.error.isPlaceGone === true;
       return err(listed.error.reason);
@@ -275,15 +281,15 @@ export class ChangeWriter {
       full.some(({ file }) => one && file === fileNameOf(one.path));
     const isThere = isListed(last);
     const pauseMs = !isThere ? LOOK.unseenMs : Math.max(LOOK.msMin, plan.everyMs / LOOK.perBackup);
-    [this.#lookedFor, this.#lookAt] = [last.path, clock.now() + pauseMs];
-    const [stage, chain] = [this.#stage, this.#chain];
+    const look = { path: last.path, againAt: clock.now() + pauseMs };
     if (!isThere) {
       const unseenSince = stage.name === "onOlderBase" ? stage.unseenSince : clock.now();
       const isUsable = chain && isListed(chain.base) && !missing.wasLost(chain.base) &&
         clock.now() < unseenSince + UNSEEN_MS_MAX;
-      if (!isUsable) this.#forgetChanges();
-      this.#enter(isUsable ? { name: "onOlderBase", chain, unseenSince } : { name: "withoutBase" });
-      return ok();
+      if (isUsable) return ok(this.#enter({ name: "onOlderBase", look, chain, unseenSince }));
+      this.#forgetChanges();
+      const formerBase = stage.name === "withoutBase" ? stage.formerBase : chain?.base ?? null;
+      return ok(this.#enter({ name: "withoutBase", look, formerBase }));
     }
     if (chain === undefined) this.#enter({ name: "findingBase" });
     if (last.by !== self && last.by !== "") onShared();
@@ -297,11 +303,10 @@ export class ChangeWriter {
     const hasVanished = chain === undefined
       ? since > last.revision || Math.max(run.through, last.revision) < reported.revision
       : since > Math.max(run.since, last.revision);
-    const found = { base: last, run: since > last.revision ? { ...run, since } : run };
-    this.#enter({ name: "saving", chain: found });
-    this.#found = last.path;
     const bridge = files.find((file) => file.last >= Math.min(last.revision, run.through));
-    this.#neededSince = Math.min(last.revision, run.through, (bridge?.first ?? Infinity) - 1);
+    const neededSince = Math.min(last.revision, run.through, (bridge?.first ?? Infinity) - 1);
+    const found = { base: last, neededSince, run: since > last.revision ? { ...run, since } : run };
+    this.#enter({ name: "saving", look, chain: found });
     if (hasVanished) this.#forgetChanges();
     this.#noteSaved(found);
     return ok();

@@ -5,10 +5,8 @@ import type { LastBackup } from "../../model/wire/mod.ts";
 import type { MissingBackup } from "./missing_backup.ts";
 
 export type BackupFacts = {
-  /** Whether this leader has a full backup that its change files continue. */
-  readonly hasBase: boolean;
-  /** Whether this leader has looked for the last full backup, and not found it. */
-  readonly isUnseen: boolean;
+  /** Whether this leader has not found the last full backup, and has no older one to continue. */
+  readonly lacksBase: boolean;
   /** What other nodes have said about that backup. */
   readonly missing: Pick<MissingBackup, "isElsewhere" | "isUnconfirmed" | "isLost" | "isAtMaker">;
   readonly hasFailed: boolean;
@@ -38,8 +36,7 @@ export type BackupCondition =
   | "sound";
 
 export function backupConditionOf(facts: BackupFacts): BackupCondition {
-  const { missing } = facts;
-  const lacksBase = facts.isUnseen && !facts.hasBase;
+  const { missing, lacksBase } = facts;
   if (lacksBase && missing.isElsewhere) return "separate";
   if (missing.isUnconfirmed) return "unshared";
   if (facts.hasFailed) return "failing";

@@ -3,7 +3,6 @@ import { type BackupCondition, backupConditionOf } from "../../../src/node/backu
 
 const ROWS: [facts: string, BackupCondition][] = [
   ["base", "sound"],
-  ["base unseen", "sound"],
   ["base slow", "slow"],
   ["unseen slow", "unseen"],
   ["base gap slow", "gap"],
@@ -25,8 +24,7 @@ for (const [facts, condition] of ROWS) {
       isAtMaker: has("atMaker"),
     };
     const own = {
-      hasBase: has("base"),
-      isUnseen: has("unseen"),
+      lacksBase: has("unseen"),
       hasFailed: has("failed"),
       hasGap: has("gap"),
       isSlow: has("slow"),
