@@ -40,8 +40,8 @@ export class ContinuousBackup {
     | undefined;
   #working: Promise<void> | undefined;
   #workAt = 0;
-  #isClosing = false;
-  #isClosed = false;
+  /** A node that is stopping saves only its last changes, and one that is closed saves nothing. */
+  #phase: "running" | "stopping" | "closed" = "running";
   /**
    * The leader's last report: whether continuous backup is in use, the last restorable revision,
    * and the monotonic time up to which writes are saved.
@@ -88,7 +88,7 @@ export class ContinuousBackup {
   tick(): void {
     this.#holdLog();
     this.#options.missing.observe(this.#writer ? { unseen: this.#writer.unseen } : null);
-    if (this.#isClosing) return;
+    if (this.#phase !== "running") return;
     const { clock, raft, retention } = this.#context;
     // A former leader keeps its writer, and goes on saving committed entries, until it learns who
     // leads now. Only then is the writer dropped.
@@ -101,7 +101,7 @@ export class ContinuousBackup {
 
   /** Stops the periodic saving of changes, because the node begins to shut down. */
   beginStop(): void {
-    this.#isClosing = true;
+    if (this.#phase === "running") this.#phase = "stopping";
   }
 
   /**
@@ -120,7 +120,7 @@ export class ContinuousBackup {
 
   /** Aborts saving, and resolves when any incomplete change file is removed. */
   close(): Promise<void> | undefined {
-    this.#isClosing = this.#isClosed = true;
+    this.#phase = "closed";
     this.#changes.interrupt();
     return this.#working;
   }
@@ -175,10 +175,10 @@ export class ContinuousBackup {
 
   #work(writer: ChangeWriter): Promise<void> {
     const { clock } = this.#context;
-    if (this.#isClosed) return Promise.resolve();
+    if (this.#phase === "closed") return Promise.resolve();
     const wasFailing = writer.isFailing;
     this.#workAt = clock.now() + INTERVAL_MS;
-    const isLast = this.#isClosing || writer !== this.#writer;
+    const isLast = this.#phase === "stopping" || writer !== this.#writer;
     return this.#working = writer.work({ isLast }).then(() => {
       this.#working = undefined;
       if (writer === this.#writer) this.learn(writer.status);
@@ -188,6 +188,6 @@ export class ContinuousBackup {
 
   readonly #pause = async (): Promise<void> => {
     await this.#context.clock.yield();
-    if (this.#isClosed) throw new StoreError("the node has stopped");
+    if (this.#phase === "closed") throw new StoreError("the node has stopped");
   };
 }
