@@ -8,7 +8,7 @@ import { hasHeading, linksOf } from "../support/markdown.ts";
 
 const PAGES = [
   ...[...Deno.readDirSync(ROOT)].map(({ name }) => name),
-  ...filesUnder("docs", "src", "bench", "deploy", "examples", "tests/README.md"),
+  ...filesUnder("docs", "src", "bench", "deploy", "examples", "tools", "tests/README.md"),
 ].filter((path) => path.endsWith(".md"));
 const SOURCES = filesUnder("src").filter((path) => path.endsWith(".ts"));
 

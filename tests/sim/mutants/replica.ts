@@ -178,6 +178,16 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     expects: /not linearizable/,
   },
   {
+    name: "write-before-conversion",
+    story: "A command of the present format level is appended to a log of an old one.",
+    file: "src/node/writes/part.ts",
+    net: "tests/sim/conversion_test.ts",
+    only: "no command comes before",
+    find: "if (!this.#context.applier.kv.needsConversion) return this.submit",
+    replace: "if (true) return this.submit",
+    expects: /AssertionError/,
+  },
+  {
     name: "checks-before-the-log",
     story:
       "The condition of a write is checked by the node that accepts it, not when it is applied.",
