@@ -52,6 +52,7 @@ import { JSON_TYPE } from "./encoding/values.ts";
 import * as known from "./options.ts";
 import type { Caller } from "./caller.ts";
 import { KevaError } from "./error.ts";
+import { LEVELS } from "../model/mod.ts";
 
 const MEMBERS = "/v1/members";
 const USER_INVITATIONS = "/v1/tokens/invitations";
@@ -86,22 +87,22 @@ export class Administration {
       UNSUPPORTED_VERSION.test(status?.version ?? "")
     );
     if (old === undefined) return cluster;
-    const message =
-      `${old.id} runs Keva ${old.status?.version}, but this client needs 0.4.0 or later`;
-    throw new KevaError({
-      code: "nodeTooOld",
-      effect: "none",
-      message,
-      next: "Upgrade the nodes first.",
-    });
+    throw tooOld(
+      `${old.id} runs Keva ${old.status?.version}, but this client needs 0.4.0 or later`,
+    );
   }
 
   /**
    * Raises the cluster's format level once all nodes run a new version, which enables that
    * version's features. The nodes cannot return to the old version afterwards. Safe to repeat.
    */
-  finishUpgrade(options: CallOptions = {}): Promise<FinishedUpgrade> {
-    return this.#caller.json({ method: "POST", target: "/v1/upgrade/finish" }, options);
+  async finishUpgrade(options: CallOptions = {}): Promise<FinishedUpgrade> {
+    const request = { method: "POST", target: "/v1/upgrade/finish" } as const;
+    const finished: FinishedUpgrade = await this.#caller.json(request, options);
+    if (finished.level >= LEVELS.min) return finished;
+    throw tooOld(
+      `the cluster has format version ${finished.level}, as its nodes run an old release`,
+    );
   }
 
   /**
@@ -434,4 +435,9 @@ function keepAdmin(options: AccessChangeOptions): Record<string, string> {
 function quotaTarget(prefix: Bytes): string {
   bytesOf(prefix); // a missing prefix must not become an empty one
   return withParameters(QUOTAS, bytesParameter("prefix", prefix));
+}
+
+function tooOld(message: string): KevaError {
+  const next = "Stop all nodes, and start them with the new version; see docs/upgrades.md.";
+  return new KevaError({ code: "nodeTooOld", effect: "none", message, next });
 }

@@ -74,7 +74,10 @@ for (const { commit, level } of RELEASES.slice(0, -1)) {
       if (level < LEVELS.min) {
         await n1.stop();
         startWith(BINARY, n1);
-        await until("the advice", () => /n\d is too old .* install/.test(n1.running.text));
+        await until(
+          "the advice",
+          () => /n\d is too old .* stop all nodes.* former version/.test(n1.running.text),
+        );
         await n1.stop();
         startWith(release, n1);
         await n1.ready();

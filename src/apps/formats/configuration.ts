@@ -109,13 +109,18 @@ export function retyped(stored: TypedBytes, item: SourceItem): TypedBytes {
   }
   const type = keptType(stored, item);
   if (type.ok) return { value: item.value, contentType: type.value };
-  throw mismatch(item, type.error, "change the type with keva put --content-type");
+  const advice = type.error === "null"
+    ? 'write "" in place of that null, in the file that has it'
+    : "correct it, or change the type with keva put --content-type";
+  throw mismatch(item, type.error, advice);
 }
 
 /** In YAML, a mistyped `flase` is a string, so only quotes name that type. */
 function checkBareWord(stored: TypedBytes, item: SourceItem): void {
   const kind = item.isBareWord && kindOf(stored);
-  if (kind && kind !== "null" && kind !== "string") throw mismatch(item, kind, "put it in quotes");
+  if (kind && kind !== "null" && kind !== "string") {
+    throw mismatch(item, kind, "correct it, or put it in quotes");
+  }
 }
 
 /** A mapping in one key is replaced as a whole, so a file with only some members would lose the rest. */
@@ -131,7 +136,7 @@ function checkMembersKept(stored: TypedBytes, item: SourceItem): void {
 
 function mismatch({ place, key }: SourceItem, kind: StrictKind, advice: string): CommandError {
   return new CommandError(
-    `${place}: ${typeMismatchText(key, kind)}; correct it, or ${advice}\nnothing was stored`,
+    `${place}: ${typeMismatchText(key, kind)}; ${advice}\nnothing was stored`,
   );
 }
 

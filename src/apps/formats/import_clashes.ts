@@ -51,7 +51,11 @@ export async function clashesOf(
     const other = inner ?? foldersOf(nameOf(key)).map((one) => values.get(one)).find(Boolean);
     const item = inner && await client.get(key);
     if (other === undefined || (item && isPlaceholder(item))) continue;
-    add(key, other, "cannot be nested in exports and live objects; delete the former");
+    add(
+      key,
+      other,
+      "cannot be nested in exports and live objects; delete the former, or give each file a prefix of its own",
+    );
   }
   return clashes;
 }

@@ -23,7 +23,7 @@ export function upgradeState(members: readonly Member[]): UpgradeState {
   const nextStep = older.length > 0
     ? `An upgrade is under way. Start ${names(older)} with the new version, then run ${FINISH}.`
     : `All nodes have the new version. Run ${FINISH} to use what it adds. Until then, they can ` +
-      "return to the old version.";
+      `return to a version with format ${level}.`;
   return { level, nextStep, older };
 }
 
@@ -39,7 +39,7 @@ export function upgradeFindings(members: readonly Member[]): Finding[] {
       `The cluster still has format version ${level}, so it cannot use what the new version adds.`,
     fix: older.length > 0
       ? `Start ${names(older)} with the new version, and then finish the upgrade:`
-      : "All nodes have the new version. They cannot return to the old one after this:",
+      : "All nodes have the new version. No earlier one can run after this:",
     command: "keva upgrade finish",
     brief: nextStep,
   }];

@@ -52,6 +52,10 @@ const LEAVING_MS = 1_000;
  */
 const LEAVING_BALANCED_MS = 3_000;
 
+const OLD_DATA_ADVICE =
+  "; its data has an old format, so stop all nodes and start them with the new " +
+  "version, or start this one with its former version again";
+
 const LEAVING = { reason: "this node is being removed from the cluster" };
 const JOINING = { reason: "this node has joined the cluster, but does not have its data yet" };
 const ONE_VOTER = { reason: "the cluster has one voter, and waits for a second one" };
@@ -155,7 +159,10 @@ export class Members {
     }
     const refusals = [...links.refusals].map(([peer, reason]) => `${peer}: ${reason}`);
     if (raft.leader === null && refusals.length > 0) {
-      return `other nodes refuse ${self} (${refusals.join("; ")})`;
+      const isOldData = this.#parts.level.stored < this.#parts.level.min && !raft.isBootstrapping;
+      return `other nodes refuse ${self} (${refusals.join("; ")})${
+        isOldData ? OLD_DATA_ADVICE : ""
+      }`;
     }
     return null;
   }

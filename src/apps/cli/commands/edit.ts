@@ -5,11 +5,13 @@ import {
   CommandError,
   EMPTY,
   fromUtf8,
+  hasPrefix,
   limits,
   printedKey,
   readOrFail,
   shellPath,
   shellWord,
+  utf8,
 } from "../../../base/mod.ts";
 import { kindOf } from "../../../model/mod.ts";
 import { type Item, KevaError, type PutOptions } from "../../../client/mod.ts";
@@ -57,7 +59,7 @@ export function editCommand(context: Context) {
       // Ctrl-C is meant for the editor.
       const stopListening = onSignals(context, ["SIGINT", "SIGQUIT"], () => {});
       const edited = await context.runEditor(draft.path).finally(stopListening);
-      const value = withoutAddedLineEnd(draft.read(), item);
+      const value = withoutAddedLineEnd(withoutAddedMark(draft.read(), before), item);
       if (bytesEqual(value, before)) {
         draft.remove();
         if (!edited.ok) throw new CommandError(`${edited.error}; nothing was stored`);
@@ -120,6 +122,12 @@ function lifetimeFlag(item: Item | null, nowMs: number): string[] {
   if (item?.lease !== undefined) return [`--lease ${item.lease}`];
   if (item?.expiresMs === undefined) return [];
   return [`--ttl ${Math.max(1, Math.ceil((item.expiresMs - nowMs) / 1000))}`];
+}
+
+/** Some editors of Windows begin a file with a byte order mark. */
+function withoutAddedMark(value: Uint8Array, before: Uint8Array): Uint8Array {
+  const mark = utf8("\ufeff");
+  return hasPrefix(value, mark) && !hasPrefix(before, mark) ? value.subarray(mark.length) : value;
 }
 
 /** Most editors end the last line, which would break a password or a URL. */

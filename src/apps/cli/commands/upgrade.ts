@@ -14,7 +14,8 @@ import { table } from "../io/table.ts";
 const EPILOGUE = `
 To upgrade a cluster, start its nodes with the new version, one after the other. Each of them can
 return to the old version until "keva upgrade finish" has let the cluster use what the new version
-adds. That command needs all nodes, and the permission admin.
+adds. That command needs all nodes, and the permission admin. For a cluster of 0.3.0 or older, stop all
+nodes first, and keep a backup as the way back.
 
 The format version is that of the data which the cluster stores and sends. The table has the highest
 one that each node supports.

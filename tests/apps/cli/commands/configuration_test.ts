@@ -260,7 +260,7 @@ test("edit keeps type, lease and the end of the value, and leaves no draft", asy
   for (const key of ["a", "file", "new"]) {
     await t.keva(
       `edit ${key}`,
-      editor((text) => `${text}2\n`),
+      editor((text) => `\ufeff${text}2\n`),
     );
   }
   assert.deepEqual(await t.stored(), { a: "12", file: "1\n2\n", new: "2" });

@@ -69,7 +69,7 @@ WARNING: the disk of n2 is nearly full, and 1 more.
 
 [warning] an upgrade is not finished
   Cause: The cluster still has format version 4, so it cannot use what the new version adds.
-  Fix:   All nodes have the new version. They cannot return to the old one after this:
+  Fix:   All nodes have the new version. No earlier one can run after this:
            keva upgrade finish --endpoints http://10.0.0.1:3801
 `,
   );

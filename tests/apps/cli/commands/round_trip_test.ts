@@ -67,7 +67,7 @@ test("a filled placeholder is no variable, and takes no other value", async (t) 
   for (const stdin of ["tls: false", "tls: null", "tls: {a.io/b: c}"]) {
     assert.match(
       (await load(stdin)).stderr,
-      /p.tls.cert and the new p.tls cannot be nested .*; delete the former\n/,
+      /p.tls.cert and the new p.tls cannot be nested .*; delete the former, or give each file/,
     );
   }
   assert.equal((await t.keva("export p --format env")).stdout, "TLS_CERT=c\n");
@@ -177,4 +177,10 @@ test("the undo of an import is written at one revision too", async (t) => {
 
 test("a forgotten -- before a command with options is named", async (t) => {
   assert.match((await t.keva("run p/ sh -c true")).stderr, /Write -- before a command/);
+});
+
+test("a variable that cannot fill a null is refused with advice that lasts", async (t) => {
+  await t.keva("import --prefix p --format yaml", { stdin: "PORT:\n" });
+  const { stderr } = await t.keva("import --prefix p --format env", { stdin: "PORT=1" });
+  assert.match(stderr, /holds null.*; write "" in place of that null/);
 });

@@ -37,7 +37,7 @@ Deno.test("upgrade and status show the same next step", async () => {
   const table: [versions: (object | null)[], level: number, nextStep: RegExp | null][] = [
     [[OLD, OLD, OLD], 4, null],
     [[NEW, OLD, NEW], 4, /Start n2 with the new version/],
-    [[NEW, NEW, NEW], 4, /All nodes have the new version\. Run "keva upgrade finish"/],
+    [[NEW, NEW, NEW], 4, /Run "keva upgrade finish" .* return to a version with format 4\./],
     [[FINISHED, FINISHED, NEW], 5, null],
     [[FINISHED, FINISHED, null], 5, null],
   ];
@@ -69,6 +69,13 @@ Deno.test("upgrade finish says what it has done, and who has not confirmed it", 
   ]);
   const { method, url } = cluster.calls[0] as { method: string; url: string };
   assert.deepEqual([method, new URL(url).pathname], ["POST", "/v1/upgrade/finish"]);
+});
+
+Deno.test("upgrade finish fails on a cluster that has only old nodes", async () => {
+  const cluster = fakeCluster(Response.json({ level: 3, pending: [] }));
+  const { exit, stdout, stderr } = await keva(["upgrade", "finish"], { cluster });
+  assert.deepEqual([exit, stdout], [1, ""]);
+  assert.match(stderr, /format version 3, .* Stop all nodes/);
 });
 
 Deno.test("upgrade finish prints why it is refused", async () => {

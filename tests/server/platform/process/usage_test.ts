@@ -84,6 +84,7 @@ testWith("systemProcess takes the memory limit from the control group, or from t
 const CHANGING = `
 import { revokeSpawnPermissions } from "${ROOT}/src/server/platform/process/process.ts";
 import { runPrivilegedSetup } from "${ROOT}/src/server/platform/process/privileges.ts";
+import { systemProcess } from "${ROOT}/src/server/platform/process/usage.ts";
 runPrivilegedSetup();
 await revokeSpawnPermissions();
 const before = systemProcess.memoryLimitBytes();
