@@ -147,7 +147,8 @@ export class Backups {
     return {
       ...this.#settings,
       ...keysId !== undefined && { keysId },
-      ...continuous ? { continuous } : { isFullOnly: true },
+      ...!this.continuous && { isFullOnly: true },
+      ...continuous && { continuous },
       ...last && { last },
       ...sought && { unseen: sought.path },
       ...this.#check.status,

@@ -110,7 +110,7 @@ export class Reader {
       return process.text;
     }
     // The page shows a failure by the error message.
-    const fails = shown.some((line) => line.startsWith("keva: "));
+    const fails = shown.some((line) => /^keva: (?!warning: )/.test(line));
     const isRight = ({ code, text }: Result) => (code !== 0) === fails && isAsShown(text, shown);
     let result = await machine.try(command);
     const awaitsJob = shown.length > 0 && this.#open.some(({ step }) => step.command.endsWith("&"));

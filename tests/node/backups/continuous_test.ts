@@ -58,6 +58,15 @@ Deno.test("continuous backup: a write is saved within seconds, and an idle clust
   assert.deepEqual([disk.operationCount, statusOf(cluster)?.lossMs], [operations, 0]);
 });
 
+Deno.test("continuous backup: only nodes that have switched it off report full backups only", async () => {
+  const fullOnly = (cluster: SimCluster) =>
+    cluster.running.filter((id) => cluster.node(id).status().backup?.isFullOnly).length;
+  const [on] = await started();
+  const backup = { ...BACKUP, isContinuous: false };
+  const off = await SimCluster.started({ nodes: 3, backup, backupDisk: new SimDisk() });
+  assert.deepEqual([fullOnly(on), fullOnly(off)], [0, 3]);
+});
+
 Deno.test("continuous backup: a full backup does not release log that the change files lack", async () => {
   const backup = { ...BACKUP, everyMs: 20_000 };
   const [cluster, disk] = await started({ backup, snapshotEntries: 5, segmentBytes: 2_048 });

@@ -303,7 +303,7 @@ async function importChanges(
   const retyped = changes.flatMap(({ key, kindChange }) =>
     kindChange ? `${printedKey(key)} (${kindChange})` : []
   );
-  if (retyped.length > 0) printNotice(context, `these get another type: ${namesText(retyped)}`);
+  if (retyped.length > 0) warn(context, `these get another type: ${namesText(retyped)}`);
   const fits = checkUndoFits(
     appOf(context),
     plan,

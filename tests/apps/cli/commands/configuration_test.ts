@@ -266,6 +266,7 @@ test("edit keeps type, lease and the end of the value, and leaves no draft", asy
   assert.deepEqual(await t.stored(), { a: "12", file: "1\n2\n", new: "2" });
   const item = await t.client.get("a");
   assert.deepEqual([item?.lease, item?.contentType], [lease, "a/b"]);
+  assert.equal(item?.value.length, 2, "the editor's byte order mark is not stored");
   const same = await t.keva("edit a", editor((text) => `${text}\n`));
   assert.equal(same.stdout, "the value was not changed\n");
   assert.deepEqual([...Deno.readDirSync(`${t.folder}/drafts`)], []);
