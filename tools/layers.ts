@@ -27,7 +27,11 @@ export const LAYERS: Layer[] = [
   { folder: "model/diff", imports: ["base"] },
   // storage and peers use only the types of raft and their encoding (`raft/codec.ts`).
   { folder: "storage", imports: ["base", "model", "consensus/raft", "state/values"] },
-  { folder: "consensus/peers", imports: ["base", "model", "consensus/raft"] },
+  {
+    folder: "consensus/peers",
+    imports: ["base", "model", "consensus/raft"],
+    types: ["model/wire"],
+  },
   { folder: "storage/backup", imports: ["base", "model", "state/values", "state/kv", "storage"] },
   {
     folder: "consensus/members",

@@ -1,7 +1,6 @@
 /** `KevaError`, the only error that the client throws. */
 
 import { printedKey } from "../base/mod.ts";
-import { parseRemoteReason } from "../model/mod.ts";
 
 /** Whether a failed request may have changed anything: `none` means certainly not. */
 export type Effect = "none" | "unknown";
@@ -22,6 +21,8 @@ export type KevaErrorDetails = {
   /** The leader, if the node that answered knows it. */
   readonly leader?: string | undefined;
   readonly certificateFault?: CertificateFault | undefined;
+  /** The node says that the same request may succeed later. */
+  readonly isRetryable?: boolean;
   readonly cause?: unknown;
 };
 
@@ -43,6 +44,8 @@ export class KevaError extends Error {
   readonly leader: string | undefined;
   /** @internal With `tlsFailed`: what is wrong with the certificate of the node. */
   declare readonly certificateFault?: CertificateFault;
+  /** @internal With `unauthenticated`: the node is behind, and may yet learn of the token. */
+  declare readonly isNodeStale?: true;
 
   // A program may load this class several times: by `import` and `require`, and from both packages.
   static {
@@ -63,15 +66,15 @@ export class KevaError extends Error {
     this.status = details.status;
     this.revision = details.revision;
     this.leader = details.leader;
+    if (details.isRetryable && details.status === 401) this.isNodeStale = true;
     if (details.certificateFault) this.certificateFault = details.certificateFault;
   }
 
   /** Whether the cluster is down, starting or busy, so that the same call may succeed later. */
   get isTemporary(): boolean {
-    const { status, code, message } = this;
+    const { status, code } = this;
     if (status === undefined) return ["unreachable", "connectionLost", "timeout"].includes(code);
-    // A node that has just started may not know a valid token yet. Nodes say so only in words.
-    if (status === 401) return parseRemoteReason(message) === "staleNode";
+    if (this.isNodeStale) return true;
     return status === 429 || (status >= 500 && status !== 501 && status !== 507);
   }
 }
@@ -133,6 +136,7 @@ export async function errorFromResponse(response: Response, isWrite: boolean): P
     status,
     revision: typeof revision === "number" ? revision : undefined,
     leader: typeof leader === "string" ? leader : undefined,
+    isRetryable: problem["retryable"] === true,
   });
 }
 

@@ -17,7 +17,6 @@ export { isRoundedInteger, literalOf, type Syntax } from "./literals.ts";
 export * from "./moment.ts";
 export { asFolder, NAME_DEPTH_MAX, NameTree } from "./name_tree.ts";
 export { ITEM_QUOTA_BYTES, quotaBytesOf } from "./quota_bytes.ts";
-export * from "./remote_reason.ts";
 export { growthBytesOf, historyBytesOf, RevertCost } from "./revert_cost.ts";
 export {
   CONFLICT_RULES,

@@ -1,13 +1,13 @@
 /** Passes the events of the links and of storage to the parts that they concern. */
 
-import type { PeerMessage, ReceivedCall } from "../consensus/peers/mod.ts";
+import { utf8 } from "../base/mod.ts";
+import type { PeerMessage, PeerReport, ReceivedCall } from "../consensus/peers/mod.ts";
 import type { LogWrite, Message, NodeId } from "../consensus/raft/mod.ts";
 import { describeStorageError, type StorageError } from "../storage/mod.ts";
-import { encodeStatus } from "./core/cluster_view.ts";
 import type { Loop } from "./loop.ts";
 
 /** The messages that are accepted even from a peer whose log has forked from this node's. */
-const FROM_RIVALS = new Set(["history", "statusRequest", "statusReply"]);
+const FROM_RIVALS = new Set(["history", "reportRequest", "report", "statusRequest", "statusReply"]);
 
 export class Inbox {
   readonly #loop: Loop;
@@ -38,12 +38,18 @@ export class Inbox {
         return intake.onChunk(from, message);
       case "snapshotAck":
         return transfers.sender.acknowledged(from, message);
+      case "reportRequest": {
+        const report = collector.probedReport();
+        return void links.send(from, { kind: "report", id: message.id, report });
+      }
+      case "report":
+        return cluster.onReport(from, message.id, message.report);
       case "statusRequest": {
-        const status = encodeStatus(collector.probedStatus());
+        const status = utf8(JSON.stringify(collector.detailedStatus()));
         return void links.send(from, { kind: "statusReply", id: message.id, status });
       }
       case "statusReply":
-        return cluster.answered(from, message.id, message.status);
+        return cluster.onStatus(from, message.id, message.status);
       case "keyReport":
         return members.founderKeys.received(from, message);
       case "diskReport":
@@ -76,6 +82,10 @@ export class Inbox {
     }
     const admitted = message.kind === "append" ? followerAdmission.admit(message) : message;
     if (admitted !== null) raft.step(admitted);
+  }
+
+  ownReport(): PeerReport {
+    return this.#loop.components.collector.probedReport();
   }
 
   onCall(request: ReceivedCall): Promise<Uint8Array> {

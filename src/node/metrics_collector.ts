@@ -1,6 +1,6 @@
 /**
- * The status and the metrics of a node. Other classes count and measure; this one collects the
- * results. It also measures the delay of the event loop and logs changes of role.
+ * The report, the status and the metrics of a node. Other classes count and measure; this one
+ * collects the results. It also measures the delay of the event loop and logs changes of role.
  */
 
 import {
@@ -11,6 +11,7 @@ import {
   locationText,
   RecentHistogram,
 } from "../base/mod.ts";
+import type { ClockReport, PeerReport } from "../consensus/peers/mod.ts";
 import type { NodeId, Role } from "../consensus/raft/mod.ts";
 import { describeUnreadable } from "../state/values/mod.ts";
 import type { NodeStatus } from "../model/wire/mod.ts";
@@ -61,6 +62,11 @@ type Context = NodeContext & HistoryStatusContext & {
   readonly recipients: BackupRecipients;
   readonly backups: Backups | undefined;
 };
+
+type Condition = Pick<
+  NodeStatus,
+  Exclude<keyof NodeStatus & keyof PeerReport, keyof ClockReport | "history" | "backup">
+>;
 
 /** The histograms of recent latencies cover the current and the previous period of this length. */
 const PERIOD_MS = 60_000;
@@ -133,20 +139,72 @@ export class NodeMetricsCollector {
   }
 
   /**
-   * The status for a caller that must know whether the disk works. An idle node would not notice a
+   * The report for a caller that must know whether the disk works. An idle node would not notice a
    * hanging disk, so this starts a test sync if there was no sync recently.
    */
-  probedStatus(): NodeStatus {
+  probedReport(): PeerReport {
     const { wal } = this.#context.directory;
     const { state, syncedAgoMs } = wal.status();
-    const status = { ...this.status(), ...this.#details() };
-    if (state !== "open") return status;
+    const report = this.report();
+    if (state !== "open") return report;
     if (syncedAgoMs >= limits.diskProofMs) wal.probe();
-    return { ...status, syncedAgoMs: Math.floor(syncedAgoMs) };
+    return { ...report, syncedAgoMs: Math.floor(syncedAgoMs) };
   }
 
-  /** The fields of the status that only operators need. */
-  #details(): Partial<NodeStatus> {
+  report(): PeerReport {
+    const { applier: { kv }, backups, time, serving, writes, reads } = this.#context;
+    const hasLeft = serving.has("leaving") && serving.inability !== null &&
+      writes.count + reads.count === 0;
+    return {
+      ...this.#condition(),
+      ...time.report,
+      ...hasLeft && { hasLeft },
+      ...!kv.isClosed && { history: historyStatus(this.#context) },
+      ...backups && { backup: backups.report },
+    };
+  }
+
+  /** What both the other nodes and operators are told. */
+  #condition(): Condition {
+    const { node, raft, applier: { kv }, members, drain, digests, serving } = this.#context;
+    const { registry, links, space } = this.#context;
+    const [found, { lost, isBlocked }] = [this.#context.scrubber.status, this.#context.repair];
+    const damage = found && {
+      ...found,
+      ...lost && { reason: describeUnreadable(lost), isValueLost: true as const },
+      ...isBlocked && { isBlocking: true as const },
+    };
+    const outage = serving.outage ?? (isBlocked ? BLOCKED : null);
+    const incomingSnapshot = this.#context.intake.progress.status;
+    const { pendingSyncMs } = this.#context.directory.wal.status();
+    const { unheard } = raft;
+    const { wrongData } = digests;
+    const { role, term, leader, commit, isVoter } = raft.status;
+    return {
+      id: node.self,
+      role: isVoter ? role : "learner",
+      term,
+      leader,
+      commit: Math.max(commit, kv.applied), // with a full disk, the log is behind the state
+      applied: kv.applied,
+      diskFull: space.isFull || space.isLow,
+      ...(pendingSyncMs > limits.diskStallMs && { diskStalledMs: Math.round(pendingSyncMs) }),
+      ...(drain.isLeaving && { drained: true }),
+      ...(serving.has("stopping") && { isStopping: true }),
+      ...(incomingSnapshot !== undefined && { incomingSnapshot }),
+      ...(node.leaderPriority !== undefined && { leaderPriority: node.leaderPriority }),
+      ...(registry.storedRevision > 0 && { bookRevision: registry.storedRevision }),
+      linked: members.ids.filter((id) => links.isConnected(id)),
+      ...(unheard.length > 0 && { unheard }),
+      ...(outage !== null &&
+        { outage: { reason: outage.reason, isPlanned: serving.isOutagePlanned } }),
+      ...(wrongData !== null && { wrongData }),
+      ...(damage !== undefined && { damage }),
+    };
+  }
+
+  /** The status with the fields that cost more to find out. */
+  detailedStatus(): NodeStatus {
     const { node, links, members, applier, serving } = this.#context;
     const location = ownLocation(node);
     const fsyncP50Ms = this.#recentSyncMs.quantile(0.5, SYNCS_MIN);
@@ -157,6 +215,7 @@ export class NodeMetricsCollector {
       return reason === null ? [] : [{ to, reason }];
     });
     return {
+      ...this.status(),
       ...fsyncP50Ms !== undefined && { fsyncP50Ms },
       ...serving.lackOfVoters !== null && { lacksVoters: true },
       ...!isWildcard(location.host) && { location: locationText(location) },
@@ -179,71 +238,43 @@ export class NodeMetricsCollector {
   }
 
   status(): NodeStatus {
-    const { node, raft, applier: { kv }, level, members, time, drain, digests, serving } =
+    const { node, raft, applier: { kv }, level, members, time, digests, links, space } =
       this.#context;
-    const { registry, links, writes, reads, space } = this.#context;
     const backup = this.#context.backups?.status;
     const backupRecipients = this.#context.recipients.status;
     const haltedRollouts = this.#context.rollouts.status;
-    const [found, { lost, isBlocked }] = [this.#context.scrubber.status, this.#context.repair];
-    const damage = found && {
-      ...found,
-      ...lost && { reason: describeUnreadable(lost), isValueLost: true as const },
-      ...isBlocked && { isBlocking: true as const },
-    };
-    const outage = serving.outage ?? (isBlocked ? BLOCKED : null);
-    const incomingSnapshot = this.#context.intake.progress.status;
     const erasure = this.#context.eraser.status;
-    const { pendingSyncMs } = this.#context.directory.wal.status();
-    const { unheard } = raft;
-    const { clock } = node.ports;
     const { problem, seedProblems } = members;
+    const isOnOtherDirectory = links.refusals.values().some(({ code }) =>
+      code === "otherDirectory"
+    );
     const origin = this.#context.origin();
-    const { wrongData, disputedAt } = digests;
+    const { disputedAt } = digests;
     const { status: forks } = this.#context.forks;
-    const { role, term, leader, last, commit, first, snapshot, isVoter } = raft.status;
+    const { last, first, snapshot } = raft.status;
     const fsyncP99Ms = this.#recentSyncMs.quantile(0.99);
     const loopDelayP99Ms = this.#recentLoopDelayMs.quantile(0.99);
     return {
-      id: node.self,
+      ...this.#condition(),
       version: node.version,
       ...origin !== null && { origin },
       level: kv.level,
       levelMax: level.max,
-      role: isVoter ? role : "learner",
-      term,
-      leader,
       lastIndex: last.index,
-      commit: Math.max(commit, kv.applied), // with a full disk, the log is behind the state
-      applied: kv.applied,
       snapshotIndex: snapshot.index,
       firstIndex: first,
       items: kv.size,
       digest: kv.digest(),
-      uptimeMs: Math.round(clock.now() - this.#startedAt),
+      uptimeMs: Math.round(node.ports.clock.now() - this.#startedAt),
       diskFreeBytes: this.#resources.diskFreeBytes,
-      diskFull: space.isFull || space.isLow,
       ...(space.isLow && !space.isFull && { acceptsDeletes: true }),
-      ...(pendingSyncMs > limits.diskStallMs && { diskStalledMs: Math.round(pendingSyncMs) }),
       ...time.status,
-      ...(drain.isLeaving && { drained: true }),
-      ...(serving.has("stopping") && { isStopping: true }),
-      ...(incomingSnapshot !== undefined && { incomingSnapshot }),
       forwardsDrains: true,
-      ...(node.leaderPriority !== undefined && { leaderPriority: node.leaderPriority }),
-      ...(registry.storedRevision > 0 && { bookRevision: registry.storedRevision }),
-      ...(serving.has("leaving") && serving.inability !== null &&
-        writes.count + reads.count === 0 && { hasLeft: true }),
-      linked: members.ids.filter((id) => links.isConnected(id)),
-      ...(unheard.length > 0 && { unheard }),
-      ...(outage !== null &&
-        { outage: { reason: outage.reason, isPlanned: serving.isOutagePlanned } }),
-      ...(wrongData !== null && { wrongData }),
       ...(disputedAt !== null && { disputedAt }),
-      ...(damage !== undefined && { damage }),
       ...(erasure !== undefined && { erasure }),
       ...(forks.length > 0 && { forks }),
       ...(problem !== null && { trouble: problem }),
+      ...(isOnOtherDirectory && { isOnOtherDirectory }),
       ...(seedProblems.length > 0 && { seedProblems }),
       ...(fsyncP99Ms !== undefined && { fsyncP99Ms }),
       ...(loopDelayP99Ms !== undefined && { loopDelayP99Ms }),
@@ -260,7 +291,7 @@ export class NodeMetricsCollector {
     const { members, cleaner, repair, applier: { kv } } = this.#context;
     const peers = members.ids.filter((id) => id !== node.self);
     return {
-      status: { ...this.status(), ...this.#details() },
+      status: this.detailedStatus(),
       startedAtMs: this.#startedAtWall,
       clockTimesSet: time.timesSet,
       timesDiverged: digests.times,

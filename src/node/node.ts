@@ -297,7 +297,8 @@ export class Node implements Replica {
   }
 
   async checkedStatus(): Promise<NodeStatus> {
-    return await this.#parts.cluster.check(this.id) ?? this.status();
+    await this.#parts.cluster.check(this.id);
+    return this.status();
   }
 
   metrics(): NodeMetrics {
@@ -305,15 +306,26 @@ export class Node implements Replica {
   }
 
   async clusterStatus(): Promise<ClusterStatus> {
-    const { node, members, cluster } = this.#parts;
+    const { node, members } = this.#parts;
     const reports = await Promise.all(
       members.list.members.map(async ({ version: _, ...member }) => {
         const votes = { isVoter: isVoter(this.membership, member.id) };
-        const status = await cluster.check(member.id);
+        const status = await this.#statusOf(member.id);
         return { ...member, ...votes, reachable: status !== undefined, ...(status && { status }) };
       }),
     );
     return { cluster: node.clusterName, answeredBy: this.id, members: reports };
+  }
+
+  /** An idle node notices a hanging disk only by a check, which therefore runs alongside. */
+  async #statusOf(member: NodeId): Promise<NodeStatus | undefined> {
+    const { cluster, collector } = this.#parts;
+    const [status, report] = await Promise.all([
+      member === this.id ? collector.detailedStatus() : cluster.askStatus(member),
+      cluster.check(member),
+    ]);
+    const diskStalledMs = report?.diskStalledMs;
+    return status && { ...status, ...diskStalledMs !== undefined && { diskStalledMs } };
   }
 
   /** Hands leadership over, finishes open requests for at most `timeoutMs`, and closes the node. */

@@ -5,10 +5,9 @@
  */
 
 import { err, hex, limits } from "../base/mod.ts";
-import type { Links } from "../consensus/peers/mod.ts";
+import type { Links, PeerReport } from "../consensus/peers/mod.ts";
 import { type Index, Raft, TERM_ID_BYTES } from "../consensus/raft/mod.ts";
 import { type DataDirectory, describeStorageError, type StorageError } from "../storage/mod.ts";
-import type { NodeStatus } from "../model/wire/mod.ts";
 import { Applier, type ApplierHooks, type StartState } from "./core/applier.ts";
 import type { ClusterFormatLevel } from "./core/cluster_level.ts";
 import { ClusterView } from "./core/cluster_view.ts";
@@ -138,7 +137,7 @@ export function createParts(
   };
   const cluster = new ClusterView({
     ...context,
-    onOwnRequest: (): NodeStatus => metrics.probedStatus(),
+    onOwnRequest: (): PeerReport => metrics.probedReport(),
   });
   const conversion = new LevelConversion({
     ...context,
@@ -181,7 +180,7 @@ export function createParts(
     steadyTimeMs: () => time.time.estimateMs - applier.kv.timeSetting.correctionMs,
     ask: (member) => cluster.check(member),
   });
-  const backups = new BackupPart({ ...storing, onOwnRequest: (): NodeStatus => metrics.status() });
+  const backups = new BackupPart({ ...storing, onOwnRequest: (): PeerReport => metrics.report() });
   const background = { ...storing, ...maintenance, ...history, ...backups, historyLimits, members };
   const requests = new RequestPart({ ...background, schedule: () => loop.schedule() });
   const departure = new DeparturePart({ ...background, ...requests, requests });

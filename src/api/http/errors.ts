@@ -246,9 +246,11 @@ export type ErrorDescription = Row & {
 };
 
 export function describeError(
-  { code, effect, isOfPrefix }: Pick<HttpError, "code" | "effect" | "isOfPrefix">,
+  error: Pick<HttpError, "code" | "effect" | "isOfPrefix" | "isNodeStale">,
 ): ErrorDescription {
+  const { code, effect, isOfPrefix, isNodeStale } = error;
   const row: Row = isOfPrefix ? PREFIX_FULL : TABLE[code];
+  if (isNodeStale) return { ...row, retryAfterSeconds: 1 };
   // The outcome of an erased result is unknown too, but repeating the request cannot reveal it.
   const isFinal = effect === "none" || code === "resultErased";
   if (isFinal) return { ...row, retryAfterSeconds: RETRY_AFTER_SECONDS[code] ?? null };

@@ -110,7 +110,8 @@ export class CredentialStore {
     if (cause === undefined) return refusal;
     const { code, effect, status, message, certificateFault } = refusal;
     const next = `Make the new credentials readable: ${cause.message}`;
-    return new KevaError({ code, effect, status, message, next, certificateFault, cause });
+    const details = { code, effect, status, message, next, certificateFault, cause };
+    return new KevaError({ ...details, isRetryable: refusal.isNodeStale === true });
   }
 
   /** Asks the source now. Throws only if it has never given any credentials. */

@@ -18,12 +18,12 @@ import {
   encodeRefusal,
   encodeWelcome,
   type Greeting,
-  isRefusal,
   type SelfIdentity,
 } from "./handshake.ts";
 import type { LinkDependencies } from "./outgoing.ts";
 import { FrameStream } from "./stream.ts";
 import type { PeerConnection } from "./transport.ts";
+import type { Refusal } from "./types.ts";
 
 const BODY = 9;
 
@@ -36,8 +36,8 @@ export type ReceivedCall = Member & {
   readonly body: Uint8Array;
 };
 
-/** Why a one-off request failed. `isRefused`: the nodes differ in cluster or format level. */
-export type CallError = { readonly reason: string; readonly isRefused: boolean };
+/** Why a one-off request failed. `refusal` is null unless the other node has refused the greeting. */
+export type CallError = { readonly reason: string; readonly refusal: Refusal | null };
 
 type Side = {
   readonly ports: Pick<LinkDependencies, "clock" | "hash">;
@@ -51,20 +51,22 @@ export async function call(
   request: Uint8Array,
 ): Promise<Result<ReceivedCall, CallError>> {
   const stream = new FrameStream(dialed.connection, ports, limits.callBytesMax);
-  let isRefused = false;
+  let refusal: Refusal | null = null;
   const welcome = await stream.withDeadline(async () => {
     await stream.write(encodeCallGreeting(ports.hash, self));
     const frame = await stream.next();
     if (!frame.ok) return err(frame.error.reason);
-    isRefused = isRefusal(frame.value);
-    return decodeWelcomeOrRefusal(frame.value);
+    const answer = decodeWelcomeOrRefusal(frame.value);
+    if (answer.ok) return answer;
+    refusal = answer.error.refusal;
+    return err(answer.error.reason);
   });
   const answer = !welcome.ok ? welcome : await stream.withDeadline(async () => {
     await stream.write(encodeFrame(ports.hash, BODY, request));
     return await receive(stream, welcome.value, dialed);
   }, limits.callTimeoutMs);
   dialed.connection.close();
-  return answer.ok ? answer : err({ reason: answer.error, isRefused });
+  return answer.ok ? answer : err({ reason: answer.error, refusal });
 }
 
 export type IncomingCall = PeerConnection & {
@@ -90,7 +92,9 @@ export async function serveCall(
   // A node of the cluster that this one was restored from is answered with its own format levels.
   const shown = isOld ? { ...self, levels: greeting.levels } : self;
   await stream.withDeadline(async () => {
-    if (!fits.ok) return await stream.write(encodeRefusal(ports.hash, fits.error));
+    if (!fits.ok) {
+      return await stream.write(encodeRefusal(ports.hash, fits.error, { self, to: greeting }));
+    }
     await stream.write(encodeWelcome(ports.hash, shown, greeting.from));
     stream.raiseLimit(limits.callBytesMax);
     const request = await receive(stream, greeting, incoming);

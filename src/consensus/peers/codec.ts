@@ -56,6 +56,8 @@ const KINDS = {
   history: 38,
   valueRequest: 39,
   valueReply: 40,
+  notice: 41,
+  historyPart: 42,
 } as const;
 
 /** Appends `message` as one frame. */
@@ -90,6 +92,10 @@ export function messageBytes(message: FramedMessage): number {
       return 256 + message.bytes.length;
     case "statusReply":
       return 64 + message.status.length;
+    case "notice":
+      return 64 + message.json.length;
+    case "historyPart":
+      return 64 + message.bytes.length;
     case "valueRequest":
       return 64 + message.key.length;
     case "valueReply":
@@ -223,6 +229,12 @@ function writeOther(body: ByteWriter, message: Exclude<FramedMessage, { kind: "r
     case "history":
       writeHistory(body, message.history);
       return;
+    case "notice":
+      body.bytes(message.json);
+      return;
+    case "historyPart":
+      body.bytes(message.bytes);
+      return;
     default:
       return unreachable(message);
   }
@@ -275,6 +287,10 @@ function readMessage(kind: number, reader: ByteReader, ends: LinkSenderAndReceiv
     }
     case KINDS.history:
       return { kind: "history", history: readHistory(reader) };
+    case KINDS.notice:
+      return { kind: "notice", json: reader.bytes() };
+    case KINDS.historyPart:
+      return { kind: "historyPart", bytes: reader.bytes() };
     default:
       throw new DecodeError(`unknown message kind ${kind}`);
   }

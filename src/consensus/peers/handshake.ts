@@ -6,7 +6,7 @@
  * hello, welcome   kinds 1, 2: magic "KEVA", lowest and highest level u16, cluster id (16 bytes),
  *                  from, to: texts, data-directory id (16 bytes), boot counter u64; if the lowest
  *                  level is at least 3: process u32
- * refusal          kind 3: text
+ * refusal          kind 3: text; if both nodes support level 5: code u8
  * renewal          kind 7: like hello, when the peer moves an existing link to this connection
  * call             kind 8: like hello, with an empty `to`, for a call instead of a link (`call.ts`)
  * ```
@@ -27,14 +27,14 @@ import {
   type Result,
   utf8,
 } from "../../base/mod.ts";
-import type { Levels } from "../../model/mod.ts";
+import { hasFeature, type Levels } from "../../model/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
 import { encodeFrame, type Frame } from "./frame.ts";
+import { refusalCodeOfLevel4 } from "./level4.ts";
+import { type Refusal, REFUSAL_CODES } from "./types.ts";
 
 const MAGIC = utf8("KEVA");
 const ID_BYTES = 16;
-/** `parseRemoteReason` recognises these words. */
-const NAMESAKE = "claims the identity of this node";
 const SHOWN_CHARACTERS_MAX = 64;
 /** Nodes of older releases must understand a greeting far enough to refuse it with a reason. */
 const PROCESS_FROM_LEVEL = 3;
@@ -81,8 +81,19 @@ export function encodeWelcome(hash: Hash, self: SelfIdentity, to: NodeId): Uint8
   return encodeGreeting(hash, WELCOME, self, to);
 }
 
-export function encodeRefusal(hash: Hash, reason: string): Uint8Array {
-  return encodeFrame(hash, REFUSAL, new ByteWriter().text(reason).finish());
+export function encodeRefusal(
+  hash: Hash,
+  { code, reason }: Refusal,
+  { self, to }: { readonly self: SelfIdentity; readonly to: Greeting },
+): Uint8Array {
+  const body = new ByteWriter().text(reason);
+  if (hasTypedMessages(self, to.levels.max)) body.u8(REFUSAL_CODES.indexOf(code));
+  return encodeFrame(hash, REFUSAL, body.finish());
+}
+
+/** Whether both this node and a peer that supports `peerLevel` do without `level4.ts`. */
+export function hasTypedMessages(self: SelfIdentity, peerLevel: number): boolean {
+  return hasFeature({ level: Math.min(self.levels.max, peerLevel) }, "typedMessages");
 }
 
 /** Decodes the first frame from the node that has opened the connection. */
@@ -93,12 +104,30 @@ export function decodeHello(frame: Frame): Result<Greeting, string> {
   return decode(frame.body, readGreeting);
 }
 
-/** Decodes the answer to this node's greeting; a refusal becomes an error. */
-export function decodeWelcomeOrRefusal(frame: Frame): Result<Greeting, string> {
-  if (frame.kind === WELCOME) return decode(frame.body, readGreeting);
-  if (frame.kind !== REFUSAL) return err("the answer is neither greeting nor refusal");
-  const reason = decode(frame.body, (reader) => reader.text());
-  return err(reason.ok ? `refused: ${printableText(reason.value)}` : reason.error);
+/** Decodes the answer to this node's greeting. `refusal` is null if the answer is malformed. */
+export function decodeWelcomeOrRefusal(
+  frame: Frame,
+): Result<Greeting, { readonly reason: string; readonly refusal: Refusal | null }> {
+  const malformed = (reason: string) => err({ reason, refusal: null });
+  if (frame.kind === WELCOME) {
+    const welcome = decode(frame.body, readGreeting);
+    return welcome.ok ? welcome : malformed(welcome.error);
+  }
+  if (frame.kind !== REFUSAL) return malformed("the answer is neither greeting nor refusal");
+  const refusal = decode(frame.body, readRefusal);
+  if (!refusal.ok) return malformed(refusal.error);
+  return err({ reason: refusal.value.reason, refusal: refusal.value });
+}
+
+function readRefusal(reader: ByteReader): Refusal {
+  const text = reader.text();
+  const code = reader.remaining === 0 ? refusalCodeOfLevel4(text) : REFUSAL_CODES[reader.u8()];
+  return { code: code ?? "other", reason: `refused: ${printableText(text)}` };
+}
+
+/** A refusal on which the other node need not act. */
+export function plainRefusal(reason: string): Refusal {
+  return { code: "other", reason };
 }
 
 export function isCall(frame: Frame): boolean {
@@ -110,34 +139,30 @@ export function isLinkRenewalHello(frame: Frame): boolean {
   return frame.kind === RENEWAL;
 }
 
-/**
- * Whether the peer refused the link. `decodeWelcomeOrRefusal` then returns its reason as the error.
- */
-export function isRefusal(frame: Frame): boolean {
-  return frame.kind === REFUSAL;
-}
-
 /** Checks that `greeting` is for this node. The error is sent to the other side and logged. */
-export function checkGreeting(greeting: Greeting, self: SelfIdentity): Result<void, string> {
+export function checkGreeting(greeting: Greeting, self: SelfIdentity): Result<void, Refusal> {
   const { levels, cluster, from, to } = greeting;
+  const refused = (reason: string) => err(plainRefusal(reason));
   const name = printableNodeId(from);
   if (levels.max < self.levels.min) {
-    return err(tooOld(name, { supports: levels.max, needed: self.levels.min }));
+    return refused(tooOld(name, { supports: levels.max, needed: self.levels.min }));
   }
   if (levels.min > self.levels.max) {
-    return err(tooOld(self.id, { supports: self.levels.max, needed: levels.min }));
+    return refused(tooOld(self.id, { supports: self.levels.max, needed: levels.min }));
   }
   if (!bytesEqual(cluster, self.cluster)) {
-    return err(
+    return refused(
       `${name} belongs to cluster ${hex(cluster)}, but ${self.id} to ${hex(self.cluster)}: the ` +
         "names of their clusters differ, or they were not restored from the same backup with the " +
         "same --after-revision",
     );
   }
   if (to !== self.id) {
-    return err(`${name} wants to reach ${printableNodeId(to)}, but this is ${self.id}`);
+    return refused(`${name} wants to reach ${printableNodeId(to)}, but this is ${self.id}`);
   }
-  if (from === self.id) return err(`${name} ${NAMESAKE}`);
+  if (from === self.id) {
+    return err({ code: "sameName", reason: `${name} claims the identity of this node` });
+  }
   return ok();
 }
 

@@ -32,6 +32,7 @@ import {
   type Greeting,
   isCall,
   isLinkRenewalHello,
+  plainRefusal,
   printableNodeId,
   type SelfIdentity,
 } from "./handshake.ts";
@@ -40,8 +41,8 @@ import type { LinkDependencies } from "./outgoing.ts";
 import { RecentRefusals, type RefusedConnection } from "./refusals.ts";
 import { FrameStream, type StreamEnd } from "./stream.ts";
 import type { Transport } from "./transport.ts";
-import type { PeerMessage } from "./types.ts";
-import { unframed } from "./notices.ts";
+import type { PeerMessage, Refusal } from "./types.ts";
+import { fromAnyLevel } from "./level4.ts";
 
 export type IncomingOptions = PreRestoreClusterOptions & {
   readonly ports: LinkDependencies;
@@ -50,7 +51,7 @@ export type IncomingOptions = PreRestoreClusterOptions & {
   readonly transport: Transport;
   readonly isPeer: (id: NodeId) => boolean;
   /** Returns a reason for refusal if another process of the same peer still runs, or else null. */
-  readonly checkRival: (greeting: Greeting) => Promise<string | null>;
+  readonly checkRival: (greeting: Greeting) => Promise<Refusal | null>;
   readonly onMessage: (from: NodeId, message: PeerMessage) => void;
   readonly onCall: (request: ReceivedCall) => Promise<Uint8Array>;
   readonly onUp: (greeting: Greeting, key: PublicKeyBytes | null) => void;
@@ -246,8 +247,8 @@ export class IncomingLinks {
     if (isCall(frame.value)) return ok({ greeting: hello.value, purpose: "call" });
     const refusal = await this.#checkPeer(hello.value, key);
     if (refusal !== null) {
-      await stream.write(encodeRefusal(ports.hash, refusal));
-      return err(refusal);
+      await stream.write(encodeRefusal(ports.hash, refusal, { self, to: hello.value }));
+      return err(refusal.reason);
     }
     const written = await stream.write(encodeWelcome(ports.hash, self, hello.value.from));
     const purpose = isLinkRenewalHello(frame.value) ? "renewal" : "link";
@@ -255,20 +256,22 @@ export class IncomingLinks {
   }
 
   /** Checks a peer's cluster, name, key and data directory. Returns why it is refused, or null. */
-  async #checkPeer(greeting: Greeting, key: PublicKeyBytes | null): Promise<string | null> {
+  async #checkPeer(greeting: Greeting, key: PublicKeyBytes | null): Promise<Refusal | null> {
     const { self, isPeer, identities, transport, checkRival } = this.#options;
     const fits = checkGreeting(greeting, self);
     if (!fits.ok) return fits.error;
     if (!isPeer(greeting.from)) {
-      return `${self.id} does not know a member ${printableNodeId(greeting.from)}`;
+      return plainRefusal(`${self.id} does not know a member ${printableNodeId(greeting.from)}`);
     }
-    const reason = transport.checkKey(greeting.from, key) ?? await checkRival(greeting) ??
-      identities.admit(greeting);
-    if (reason !== null) {
-      const fields = { peer: greeting.from, reason };
+    const wrongKey = transport.checkKey(greeting.from, key);
+    const refusal = wrongKey === null
+      ? await checkRival(greeting) ?? identities.admit(greeting)
+      : plainRefusal(wrongKey);
+    if (refusal !== null) {
+      const fields = { peer: greeting.from, reason: refusal.reason };
       this.#logSometimes("error", `identity ${greeting.from}`, "identity refused", fields);
     }
-    return reason;
+    return refusal;
   }
 
   /** Delivers messages and answers pings until the link ends. Returns why it ended. */
@@ -314,7 +317,7 @@ export class IncomingLinks {
         const message = decodeMessage(frame.value, ends);
         if (!message.ok) return { malformed: true, reason: message.error };
         received.set(peer, (received.get(peer) ?? 0) + 1);
-        const typed = unframed(message.value);
+        const typed = fromAnyLevel(message.value);
         if (typed) onMessage(peer, typed);
       }
     } finally {

@@ -13,22 +13,17 @@ import {
   type Result,
   sleep,
 } from "../../base/mod.ts";
-import { parseRemoteReason } from "../../model/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
 import { call, type PreRestoreClusterOptions, type ReceivedCall } from "./call.ts";
-import type { Greeting, SelfIdentity } from "./handshake.ts";
-import {
-  duplicateProcessRefusal,
-  type MemberCheck,
-  type PeerBootRecordStore,
-  PeerIdentities,
-} from "./peer_identities.ts";
+import { type Greeting, hasTypedMessages, type SelfIdentity } from "./handshake.ts";
+import { type MemberCheck, type PeerBootRecordStore, PeerIdentities } from "./peer_identities.ts";
 import { type IncomingCounters, IncomingLinks } from "./incoming.ts";
 import { type LinkDependencies, OutgoingLink } from "./outgoing.ts";
 import type { RefusedConnection } from "./refusals.ts";
 import { errorMessage } from "./stream.ts";
 import type { KeysByNode, PeerConnection, Transport } from "./transport.ts";
-import type { PeerMessage } from "./types.ts";
+import type { PeerMessage, PeerReport, Refusal } from "./types.ts";
+import { toLevel4 } from "./level4.ts";
 import { framed } from "./notices.ts";
 
 /** The possible addresses of each peer, the most likely one first. */
@@ -48,6 +43,8 @@ export type LinksOptions = PreRestoreClusterOptions & {
   /** Stores each peer's last data directory and boot counter. By default they stay in memory. */
   readonly starts?: PeerBootRecordStore;
   readonly onMessage: (from: NodeId, message: PeerMessage) => void;
+  /** What this node reports about itself. Nodes of level 4 expect it within the status. */
+  readonly ownReport: () => PeerReport;
   /** Answers a one-off request from another node, such as one to join. It must not reject. */
   readonly onCall: (request: ReceivedCall) => Promise<Uint8Array>;
   /** Sends `peer` a request over the links, and resolves to whether it has answered in time. */
@@ -129,13 +126,16 @@ export class Links {
    * node's next start, but lacks what the node has acknowledged since. A directory's lock admits
    * only one process. So if the connected process still answers, there must be two directories.
    */
-  async #checkRival(greeting: Greeting): Promise<string | null> {
+  async #checkRival(greeting: Greeting): Promise<Refusal | null> {
     const { ports: { clock }, answers } = this.#options;
     const { from } = greeting;
     const giveUpAt = clock.now() + limits.handshakeTimeoutMs / 3;
     const hasRival = () => this.#identities.isLaterStart(greeting) && this.isConnected(from);
     while (hasRival() && clock.now() < giveUpAt) {
-      if (await answers(from) && hasRival()) return duplicateProcessRefusal(from);
+      if (await answers(from) && hasRival()) {
+        const reason = `${from} already runs in another process, on a copy of its data directory`;
+        return { code: "duplicateProcess", reason };
+      }
       if (hasRival()) await sleep(clock, limits.reconnectDelayMsMin);
     }
     return null;
@@ -212,7 +212,10 @@ export class Links {
 
   /** Queues `message`. Returns false for an unknown peer, a link that is down or a full queue. */
   send(to: NodeId, message: PeerMessage): boolean {
-    return this.#outgoing.get(to)?.send(framed(message)) ?? false;
+    const { self, ownReport } = this.#options;
+    const isTyped = hasTypedMessages(self, this.#identities.levelOf(to) ?? self.levels.max);
+    const sent = isTyped ? framed(message) : toLevel4(message, ownReport);
+    return this.#outgoing.get(to)?.send(sent) ?? false;
   }
 
   /**
@@ -271,8 +274,8 @@ export class Links {
   }
 
   /** The peers that refuse this node, each with its reason. */
-  get refusals(): Map<NodeId, string> {
-    const refusals = new Map<NodeId, string>();
+  get refusals(): Map<NodeId, Refusal> {
+    const refusals = new Map<NodeId, Refusal>();
     for (const [peer, { refusal }] of this.#outgoing) {
       if (refusal !== null) refusals.set(peer, refusal);
     }
@@ -280,13 +283,10 @@ export class Links {
   }
 
   /** A peer's reason for refusing this node if a copy of its data directory has run, or null. */
-  get copyRefusal():
-    | { readonly code: "duplicateProcess" | "oldCopy"; readonly reason: string }
-    | null {
-    for (const [peer, refusal] of this.refusals) {
-      const code = parseRemoteReason(refusal);
+  get copyRefusal(): Refusal | null {
+    for (const [peer, { code, reason }] of this.refusals) {
       if (code === "duplicateProcess" || code === "oldCopy") {
-        return { code, reason: `${peer} has ${refusal}` };
+        return { code, reason: `${peer} has ${reason}` };
       }
     }
     return null;

@@ -26,12 +26,16 @@ export {
 export type { PeerBootRecord, PeerBootRecordStore } from "./peer_identities.ts";
 export type { LinkDependencies } from "./outgoing.ts";
 export type {
+  BackupReport,
+  ClockReport,
   DiskReport,
   ForwardedCommands,
   ForwardReply,
   KeyReport,
   PeerMessage,
+  PeerReport,
   PriorityReport,
+  Refusal,
   Relayed,
   SnapshotAck,
   SnapshotChunk,

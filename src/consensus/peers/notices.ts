@@ -1,60 +1,64 @@
-/**
- * Format level 4 has no frames for notices. It sends them as status replies with reserved ids, and
- * all but a part of the history as JSON. This file translates them, and checks what arrives.
- */
+/** Notices are rare and small, so they are sent as JSON, and checked when they arrive. */
 
 import { jsonObjectOf, utf8 } from "../../base/mod.ts";
-import type { FramedMessage, Notice, PeerMessage } from "./types.ts";
+import type { FramedMessage, Notice, PeerMessage, PeerReport } from "./types.ts";
 
-const IDS: Readonly<Record<Notice["kind"], number>> = {
-  diskReport: 0,
-  keyReport: Number.MAX_SAFE_INTEGER,
-  relayed: Number.MAX_SAFE_INTEGER - 1,
-  historyPart: Number.MAX_SAFE_INTEGER - 2,
-  priority: Number.MAX_SAFE_INTEGER - 3,
+const KINDS: Readonly<Record<Notice["kind"], true>> = {
+  reportRequest: true,
+  report: true,
+  diskReport: true,
+  keyReport: true,
+  relayed: true,
+  priority: true,
 };
-const KINDS = new Map(Object.entries(IDS).map(([kind, id]) => [id, kind as Notice["kind"]]));
 
 const KEY = /^[0-9a-f]{64}$/;
 
 export function framed(message: PeerMessage): FramedMessage {
-  if (!isNotice(message)) return message;
-  const { kind, ...fields } = message;
-  const status = message.kind === "historyPart"
-    ? message.bytes
-    : utf8(JSON.stringify(message.kind === "keyReport" ? message.keys : fields));
-  return { kind: "statusReply", id: IDS[kind], status };
+  return isNotice(message) ? { kind: "notice", json: utf8(JSON.stringify(message)) } : message;
 }
 
-/** Undefined for a notice that is malformed. */
+/** Undefined for a notice that is malformed or unknown. */
 export function unframed(message: FramedMessage): PeerMessage | undefined {
-  if (message.kind !== "statusReply") return message;
-  const kind = KINDS.get(message.id);
-  if (kind === undefined) return message;
-  if (kind === "historyPart") return { kind, bytes: message.status };
-  const body = jsonObjectOf(message.status);
-  const { priority, id, request, answer, diskFull, applied, lastIndex, roomBytes } = body;
+  return message.kind === "notice" ? checkedNotice(jsonObjectOf(message.json)) : message;
+}
+
+export function checkedNotice(body: Readonly<Record<string, unknown>>): Notice | undefined {
+  const { kind, id } = body;
   switch (kind) {
-    case "priority":
+    case "reportRequest":
+      return isIndex(id) ? { kind, id } : undefined;
+    case "report": {
+      const report = Object(body["report"]) as PeerReport;
+      return isIndex(id) && Array.isArray(report.linked) ? { kind, id, report } : undefined;
+    }
+    case "priority": {
+      const { priority } = body;
       return typeof priority === "number" ? { kind, priority } : undefined;
-    case "relayed":
+    }
+    case "relayed": {
+      const { request, answer } = body;
       return typeof id === "string" ? { kind, id, request, answer } : undefined;
+    }
     case "keyReport": {
-      const lists = Object.entries(body).filter(([, keys]) =>
+      const lists = Object.entries(Object(body["keys"])).filter(([, keys]) =>
         Array.isArray(keys) && keys.every(isKey)
       );
       return { kind, keys: Object.fromEntries(lists) as Record<string, string[]> };
     }
     case "diskReport": {
+      const { diskFull, applied, lastIndex, roomBytes } = body;
       if (!isIndex(applied) || !isIndex(lastIndex)) return undefined;
       const room = typeof roomBytes === "number" && { roomBytes };
       return { kind, diskFull: diskFull === true, applied, lastIndex, ...room };
     }
+    default:
+      return undefined;
   }
 }
 
 function isNotice(message: PeerMessage): message is Notice {
-  return message.kind in IDS;
+  return message.kind in KINDS;
 }
 
 function isIndex(value: unknown): value is number {

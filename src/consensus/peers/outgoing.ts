@@ -26,7 +26,6 @@ import {
   encodeHello,
   encodeLinkRenewalHello,
   type Greeting,
-  isRefusal,
   type SelfIdentity,
 } from "./handshake.ts";
 import type { PeerIdentities } from "./peer_identities.ts";
@@ -35,7 +34,7 @@ import { closeWhenIdle, Liveness } from "./liveness.ts";
 import { type OpenConnection, SendQueue } from "./send_queue.ts";
 import { errorMessage, FrameStream } from "./stream.ts";
 import type { PeerConnection, Transport } from "./transport.ts";
-import type { FramedMessage } from "./types.ts";
+import type { FramedMessage, Refusal } from "./types.ts";
 
 export type LinkDependencies = {
   readonly clock: Clock;
@@ -77,7 +76,7 @@ export class OutgoingLink {
   #delayMs: number = limits.reconnectDelayMsMin;
   #retry: { readonly timer: Timer; readonly dial: () => void } | null = null;
   #reasonLogged = "";
-  #refusal: string | null = null;
+  #refusal: Refusal | null = null;
   #problem: string | null = null;
   /** The count of the peer's progress reports on long frames: now, and at `takeProgress`. */
   #reports = 0;
@@ -114,7 +113,7 @@ export class OutgoingLink {
   }
 
   /** Why the peer refused this node in the latest attempt; null when it did not. */
-  get refusal(): string | null {
+  get refusal(): Refusal | null {
     return this.#refusal;
   }
 
@@ -254,7 +253,7 @@ export class OutgoingLink {
   /** Tries all addresses of the peer. If all fail, the error of the first is returned. */
   async #open(encode: typeof encodeHello): Promise<Result<OpenConnection, string>> {
     const rank = (one: Address) => this.#reachedAt && isSameAddress(one, this.#reachedAt) ? 0 : 1;
-    let first: { readonly error: string; readonly refusal: string | null } | undefined;
+    let first: { readonly error: string; readonly refusal: Refusal | null } | undefined;
     for (const address of this.#addresses.toSorted((a, b) => rank(a) - rank(b))) {
       const opened = await this.#openAt(address, encode);
       if (opened.ok) this.#reachedAt = address;
@@ -303,7 +302,7 @@ export class OutgoingLink {
     }
     // Check again: format level, members or authorised keys may have changed during the handshake.
     const fits = checkGreeting(greeted.value, self);
-    if (!fits.ok) return fits.error;
+    if (!fits.ok) return fits.error.reason;
     if (!identities.isMember(greeted.value)) return `${peer} was removed`;
     return transport.checkKey(peer, key) === null ? null : "the key was revoked";
   }
@@ -359,13 +358,12 @@ export class OutgoingLink {
     const frame = await stream.next();
     if (!frame.ok) return err(frame.error.reason);
     const answer = decodeWelcomeOrRefusal(frame.value);
-    this.#refusal = isRefusal(frame.value) && !answer.ok ? answer.error : null;
-    if (!answer.ok) return answer;
+    this.#refusal = answer.ok ? null : answer.error.refusal;
+    if (!answer.ok) return err(answer.error.reason);
     if (answer.value.from !== peer) return err(`${answer.value.from} answered instead of ${peer}`);
     const fits = checkGreeting(answer.value, self);
-    if (!fits.ok) return fits;
-    const refused = identities.admit(answer.value);
-    return refused === null ? answer : err(refused);
+    const refused = fits.ok ? identities.admit(answer.value) : fits.error;
+    return refused === null ? answer : err(refused.reason);
   }
 
   #moved(from: OpenConnection, to: OpenConnection, isMoved: boolean): void {

@@ -10,10 +10,11 @@
 
 import { bytesEqual, hex } from "../../base/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
-import type { Greeting } from "./handshake.ts";
+import { type Greeting, plainRefusal } from "./handshake.ts";
+import type { Refusal } from "./types.ts";
 
 /** Returns why the node `id` with this data directory (in hex) is not a member, or else null. */
-export type MemberCheck = (id: NodeId, directory: string) => string | null;
+export type MemberCheck = (id: NodeId, directory: string) => Refusal | null;
 
 export type PeerBootRecord = Pick<Greeting, "directory" | "boot" | "process">;
 
@@ -22,11 +23,6 @@ export type PeerBootRecordStore = {
   get(peer: NodeId): PeerBootRecord | undefined;
   set(peer: NodeId, start: PeerBootRecord): unknown;
 };
-
-/** `parseRemoteReason` recognises this sentence. */
-export function duplicateProcessRefusal(peer: NodeId): string {
-  return `${peer} already runs in another process, on a copy of its data directory`;
-}
 
 type Options = {
   readonly starts?: PeerBootRecordStore | undefined;
@@ -61,19 +57,23 @@ export class PeerIdentities {
   }
 
   /** Checks a peer's data directory and boot counter. Returns why it is refused, or stores them. */
-  admit(greeting: Greeting): string | null {
+  admit(greeting: Greeting): Refusal | null {
     const { from, directory, boot } = greeting;
     const refused = this.#checkMember(from, hex(directory));
     if (refused !== null) return refused;
     const seen = this.#seen.get(from);
     const isBinding = seen !== undefined && !this.isOutdated(from) && !this.#mayChange(from);
     if (isBinding && !bytesEqual(seen.directory, directory)) {
-      return `${from} had data directory ${hex(seen.directory)} before, now ${hex(directory)}`;
+      return plainRefusal(
+        `${from} had data directory ${hex(seen.directory)} before, now ${hex(directory)}`,
+      );
     }
     const last = this.#starts.get(from);
     if (last !== undefined && bytesEqual(last.directory, directory) && isCopy(greeting, last)) {
-      return `${from} was at start ${last.boot} of its data directory before, now at ${boot}` +
+      const reason =
+        `${from} was at start ${last.boot} of its data directory before, now at ${boot}` +
         (boot === last.boot ? " again, so two copies of it have run" : "");
+      return { code: "oldCopy", reason };
     }
     this.#starts.set(from, greeting);
     this.#seen.set(from, greeting);

@@ -1,7 +1,7 @@
 /** Rules about what stops a cluster or a member from working: leader, data, disks and links. */
 
 import { listText, parseAddress, shellWord } from "../../base/mod.ts";
-import { isLinkBroken, parseRemoteReason } from "../mod.ts";
+import { isLinkBroken } from "../mod.ts";
 import { suggestDataDirectoryCommand } from "./resources.ts";
 import { namesWithAddresses } from "./text.ts";
 import { type ClusterHealthView, hasConnected } from "./topology.ts";
@@ -26,28 +26,31 @@ export function availabilityFindings(cluster: ClusterHealthView): Finding[] {
   const silent = rest.filter((member) => !late.includes(member));
   return [
     ...forks,
-    ...cluster.leader === undefined ? [noLeader(cluster, down)] : [],
+    ...cluster.leader === undefined ? [withLostData(noLeader(cluster, down), cluster.members)] : [],
     ...cluster.having("wrongData").map(wrongData),
     ...disputedData(cluster),
     ...unforked("outage").map((member) => outage(cluster, member)),
     ...cluster.having("diskStalled").map((member) => diskStalled(cluster, member)),
     ...cluster.having("diskFull").map((member) => diskFull(cluster, member)),
-    ...unforked("cutOff").map((member) => cutOff(cluster, member)),
+    ...unforked("cutOff").map((member) => withLostData(cutOff(cluster, member), [member])),
     ...silent.length === 0 ? [] : [unreachable(cluster, silent)],
     ...late.map(answerLate),
     ...misplaced.map((member) => ({
       ...wrongAddress(cluster, member),
       ...downBrief(cluster, [member]),
     })),
-    ...brokenLinks(cluster),
-  ].map(withLostData);
+    ...brokenLinks(cluster).map((finding) =>
+      withLostData(finding, cluster.members.filter(({ id }) => finding.nodes.includes(id)))
+    ),
+  ];
 }
 
-/** If peers refuse a node because its data directory has changed, rewrites the finding's fix. */
-function withLostData(finding: Finding): Finding {
-  if (parseRemoteReason(finding.cause) !== "otherDirectory") return finding;
+/** Rewrites the fix if peers refuse one of `members` because its data directory has changed. */
+function withLostData(finding: Finding, members: readonly Member[]): Finding {
+  const lost = members.find(({ status }) => status?.isOnOtherDirectory);
+  if (lost === undefined) return finding;
   const { command: _, runOn: __, ...rest } = finding;
-  const fix = "Start the node on its own data directory. If that is gone, see " +
+  const fix = `Start ${lost.id} on its own data directory. If that is gone, see ` +
     '"A node lost its data" in docs/runbooks.md.';
   return { ...rest, fix };
 }

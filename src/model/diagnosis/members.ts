@@ -1,7 +1,7 @@
 /** Rules about members that are up, and about the number of voters. */
 
 import { shellWord } from "../../base/mod.ts";
-import { incomingSnapshotText, isSeedProblemAbout } from "../mod.ts";
+import { incomingSnapshotText } from "../mod.ts";
 import { hasExpiredCertificate } from "./resources.ts";
 import { durationText, faultToleranceText } from "./text.ts";
 import { thresholds } from "./thresholds.ts";
@@ -19,7 +19,7 @@ export function memberFindings(cluster: ClusterHealthView): Finding[] {
         drained(member),
         dataReplaced(member),
         fileDamaged(member),
-        ...seeds(member, cluster.members),
+        ...seeds(member),
       ].flatMap((found) => found === undefined ? [] : [{ ...found, nodes: [member.id] }])
     ),
   ];
@@ -221,11 +221,8 @@ function fileDamaged({ id, status }: Member): Found | undefined {
   };
 }
 
-/** A seed with the address of a member is right, and another finding says that the member is down. */
-function seeds({ id, status }: Member, members: readonly Member[]): Found[] {
-  const isOfMember = (problem: string) =>
-    members.some(({ peerAddress }) => isSeedProblemAbout(problem, peerAddress));
-  return (status?.seedProblems ?? []).filter((problem) => !isOfMember(problem)).map((problem) => ({
+function seeds({ id, status }: Member): Found[] {
+  return (status?.seedProblems ?? []).map((problem) => ({
     kind: "seed",
     severity: "warning",
     problem: `a seed of ${id} leads to no member`,

@@ -1,4 +1,4 @@
-/** The status of a node and of the cluster. */
+/** The status of a node and of the cluster, for operators. Nodes do not act on it. */
 
 import type { MemberRole } from "./members.ts";
 
@@ -28,34 +28,22 @@ export type NodeStatus = {
   readonly diskFull: boolean;
   /** How long the node has been waiting for its disk, if longer than `limits.diskStallMs`. */
   readonly diskStalledMs?: number;
-  /** The time since the last disk sync. Sent only to other members, and not if the disk is full. */
-  readonly syncedAgoMs?: number;
-  /** True if the node that collected this status stopped waiting for this node's disk check. */
-  readonly isDiskUnproven?: boolean;
   /** The replicated clock by which items expire, as this node sees it, once it knows it. */
   readonly clusterTimeMs?: number;
   /** The total by which `clusterTimeMs` was adjusted to match the machines' clocks. Absent: 0. */
   readonly timeCorrectionMs?: number;
-  /** How `clusterTimeMs` has jumped at a restart of all nodes, until the log records that. */
-  readonly unrecordedTimeJump?: {
-    readonly revision: number;
-    readonly fromMs: number;
-    readonly toMs: number;
-  };
   /** The clock of this node's machine. */
   readonly wallTimeMs: number;
   /** The last jump of the machine's clock since the node started, if there was one. */
   readonly clockSet?: { readonly byMs: number; readonly agoMs: number };
   /** The node serves no clients, because it will be stopped. */
   readonly drained?: boolean;
-  /** The process was told to end, so a drain of another node must not count on this one. */
+  /** The process was told to end. */
   readonly isStopping?: boolean;
   /** The snapshot by which the node is catching up. */
   readonly incomingSnapshot?: IncomingSnapshot;
   /** The revision of the member list on the node's disk. Absent if it has stored none. */
   readonly bookRevision?: number;
-  /** The node is being removed, and has answered its last request. */
-  readonly hasLeft?: boolean;
   /** The members connected to this node in both directions. */
   readonly linked: readonly string[];
   /** On the leader: the members that have not answered for an election timeout, if any. */
@@ -77,7 +65,9 @@ export type NodeStatus = {
   readonly forks?: readonly ForkStatus[];
   /** Why this node cannot take part in the cluster, and what to do. Absent if all is well. */
   readonly trouble?: string;
-  /** An error for each configured address at which the node looked for members and found none. */
+  /** Other nodes refuse this one, because they know it with another data directory. */
+  readonly isOnOtherDirectory?: true;
+  /** An error for each configured address that leads to no member. */
   readonly seedProblems?: readonly string[];
   /**
    * 99th percentile, over the last one to two minutes, of the time to sync the log to disk. Absent
@@ -153,7 +143,7 @@ export type NodeStatus = {
   readonly upgradeRule?: string;
   /** Until the upgrade is finished, the empty policy lets every authenticated client do everything. */
   readonly isPolicyOpen?: boolean;
-  /** Nodes and clients of 0.4.0 forward a drain only to nodes that report this. */
+  /** Nodes and commands of 0.4.0 forward a drain only to nodes that report this. */
   readonly forwardsDrains?: boolean;
   /** The setting `cluster.leader_priority`, unless it has its default. */
   readonly leaderPriority?: number;
@@ -289,8 +279,6 @@ export type BackupStatus = {
   readonly keepMs?: readonly number[];
   /** Why this node cannot list the backup location. */
   readonly accessProblem?: string;
-  /** Set until this node's first attempt to list the backup location has ended. */
-  readonly isUnchecked?: true;
   /** Why this node could not delete old files after its last backup. */
   readonly pruneProblem?: string;
   /** The path of a backup that this node has found damaged. */
@@ -299,8 +287,6 @@ export type BackupStatus = {
   readonly isLessEncrypted?: true;
   /** The last successful backup. Absent if none is known. */
   readonly last?: LastBackup;
-  /** The backup that is due, and the node that should make it. Only the leader reports this. */
-  readonly task?: { readonly id: string; readonly by: string };
   /** This node's current or last backup job, with the reason if it failed. */
   readonly job?: {
     readonly id: string;
@@ -314,10 +300,6 @@ export type BackupStatus = {
   readonly keysId?: string;
   /** Set if `backup.continuous` is off on this node, although the format level allows it. */
   readonly isFullOnly?: true;
-  /** The path of the last backup, if this node leads, and wants to know who else finds it. */
-  readonly unseen?: string;
-  /** Whether this node finds the leader's `unseen`, if one of the two has made that backup. */
-  readonly sought?: { readonly path: string; readonly isThere: boolean };
   /** Only the leader reports this, once there is a full backup. */
   readonly continuous?: ContinuousBackupStatus;
 };

@@ -1,7 +1,7 @@
 /**
- * A node's part in scheduled backups. Nodes coordinate by polling each other's status. When a
- * backup is due, the leader's status names the node that is to make it. That node makes the backup,
- * and shows the result in its own status. A node whose version is too old for this is never chosen.
+ * A node's part in scheduled backups. Nodes coordinate by polling each other's report. When a
+ * backup is due, the leader's report names the node that is to make it. That node makes the backup,
+ * and shows the result in its own report.
  */
 
 import {
@@ -13,8 +13,9 @@ import {
 } from "../../storage/backup/mod.ts";
 import { hex, untilDeadline } from "../../base/mod.ts";
 import { storedRegistry } from "../../consensus/members/mod.ts";
+import type { BackupReport, PeerReport } from "../../consensus/peers/mod.ts";
 import type { NodeId } from "../../consensus/raft/mod.ts";
-import type { BackupStatus, NodeStatus } from "../../model/wire/mod.ts";
+import type { BackupStatus } from "../../model/wire/mod.ts";
 import type { ClusterView } from "../core/cluster_view.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { MemoryReleaseScheduler } from "../core/memory_return.ts";
@@ -37,8 +38,8 @@ type Context = NodeContext & {
   readonly time: ClusterTime;
   readonly cluster: ClusterView;
   readonly memory: MemoryReleaseScheduler;
-  /** Called when this node needs its own status, which it cannot request over a link. */
-  readonly onOwnRequest: () => NodeStatus;
+  /** Called when this node needs its own report, which it cannot request over a link. */
+  readonly onOwnRequest: () => PeerReport;
 };
 
 /**
@@ -142,7 +143,7 @@ export class Backups {
 
   get status(): BackupStatus {
     const { last } = this.#known;
-    const [continuous, { sought }] = [this.continuous?.status, this.#missing];
+    const continuous = this.continuous?.status;
     const keysId = this.#keysId();
     return {
       ...this.#settings,
@@ -150,10 +151,24 @@ export class Backups {
       ...!this.continuous && { isFullOnly: true },
       ...continuous && { continuous },
       ...last && { last },
-      ...sought && { unseen: sought.path },
       ...this.#check.status,
       ...this.#maker.status,
       ...this.#context.raft.role === "leader" && this.#schedule.status,
+    };
+  }
+
+  get report(): BackupReport {
+    const [unseen, { sought }, { task }] = [
+      this.#missing.sought?.path,
+      this.#maker,
+      this.#schedule,
+    ];
+    return {
+      ...this.status,
+      ...this.#check.isUnchecked && { isUnchecked: true },
+      ...unseen !== undefined && { unseen },
+      ...sought && { sought },
+      ...this.#context.raft.role === "leader" && task && { task },
     };
   }
 
@@ -201,7 +216,7 @@ export class Backups {
     await this.#maker.lookFor(leader === self ? undefined : unseen);
   }
 
-  async #ask(member: NodeId): Promise<NodeStatus | undefined> {
+  async #ask(member: NodeId): Promise<PeerReport | undefined> {
     const { self, cluster, onOwnRequest } = this.#context;
     const answer = member === self ? onOwnRequest() : await cluster.check(member);
     this.#known.learn(answer?.backup?.last);

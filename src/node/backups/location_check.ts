@@ -16,7 +16,7 @@ type Options = {
   readonly known: KnownBackup;
   readonly location: string;
 };
-type Found = Pick<BackupStatus, "accessProblem" | "isUnchecked" | "isLessEncrypted" | "damaged">;
+type Found = Pick<BackupStatus, "accessProblem" | "isLessEncrypted" | "damaged">;
 
 /** A node that has found something looks more often, so that the warning ends soon after a repair. */
 const INTERVAL_MS = { sound: 600_000, troubled: 30_000 };
@@ -39,13 +39,16 @@ export class LocationCheck {
     this.#options = options;
   }
 
+  get isUnchecked(): boolean {
+    return this.#checkedAt === -Infinity;
+  }
+
   get status(): Found {
     const { damaged } = this.#options.keeper;
     const isSilent = this.#context.clock.now() > this.#runningSince + ANSWER_MS_MAX;
     const problem = this.#problem ?? (isSilent && "the backup location does not answer");
     return {
       ...problem && { accessProblem: problem },
-      ...this.#checkedAt === -Infinity && { isUnchecked: true },
       ...this.#hasEncrypted && this.#context.recipients.chosen === undefined &&
         { isLessEncrypted: true },
       ...damaged && { damaged },

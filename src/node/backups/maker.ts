@@ -7,6 +7,7 @@ import {
 } from "../../storage/backup/mod.ts";
 import { err, limits } from "../../base/mod.ts";
 import type { SnapshotReader } from "../../storage/mod.ts";
+import type { BackupReport } from "../../consensus/peers/mod.ts";
 import type { BackupStatus } from "../../model/wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { MemoryReleaseScheduler } from "../core/memory_return.ts";
@@ -40,7 +41,7 @@ export class BackupMaker {
   #making: Promise<void> | undefined;
   /** The backup that this node is making, or has made last. */
   #job: BackupStatus["job"];
-  #sought: BackupStatus["sought"];
+  #sought: BackupReport["sought"];
   #pruneProblem: string | undefined;
 
   constructor(context: Context, options: Options) {
@@ -49,12 +50,15 @@ export class BackupMaker {
     this.#pace = new Pacer(context.clock);
   }
 
-  get status(): Pick<BackupStatus, "job" | "sought" | "pruneProblem"> {
+  get status(): Pick<BackupStatus, "job" | "pruneProblem"> {
     return {
       ...this.#job && { job: this.#job },
-      ...this.#sought && { sought: this.#sought },
       ...this.#pruneProblem && { pruneProblem: this.#pruneProblem },
     };
+  }
+
+  get sought(): BackupReport["sought"] {
+    return this.#sought;
   }
 
   begin(id: string): void {

@@ -7,8 +7,9 @@
  * To check its own mount, the leader asks the followers to look for the backups that it makes.
  */
 
+import type { PeerReport } from "../../consensus/peers/mod.ts";
 import { memberIds, type NodeId } from "../../consensus/raft/mod.ts";
-import type { ContinuousBackupStatus, LastBackup, NodeStatus } from "../../model/wire/mod.ts";
+import type { ContinuousBackupStatus, LastBackup } from "../../model/wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { KnownBackup } from "./known_backup.ts";
 
@@ -26,7 +27,7 @@ type Options = {
   readonly location: string;
   readonly known: Pick<KnownBackup, "last" | "wasShared" | "isLastIn">;
   readonly onRecovered: () => void;
-  readonly ask: (member: NodeId) => Promise<NodeStatus | undefined>;
+  readonly ask: (member: NodeId) => Promise<PeerReport | undefined>;
 };
 
 /**
@@ -207,8 +208,8 @@ export class MissingBackup {
   }
 }
 
-/** Whether the node with `status` sees the backup, or undefined if it has not reported on it. */
-function isFound({ path }: LastBackup, status: NodeStatus | undefined): boolean | undefined {
-  const sought = status?.backup?.sought;
+/** Whether the node with `report` sees the backup, or undefined if it has not reported on it. */
+function isFound({ path }: LastBackup, report: PeerReport | undefined): boolean | undefined {
+  const sought = report?.backup?.sought;
   return sought?.path === path ? sought.isThere : undefined;
 }

@@ -1,12 +1,13 @@
 /**
  * The leader decides when a full backup is due, and which node makes it. Before it assigns one, it
- * checks in the nodes' statuses whether a backup from an earlier term is still running. In rare
+ * checks in the nodes' reports whether a backup from an earlier term is still running. In rare
  * cases two nodes make a backup at once, which does no harm.
  */
 
 import { SET_RECIPIENTS } from "../../storage/backup/mod.ts";
+import type { BackupReport, PeerReport } from "../../consensus/peers/mod.ts";
 import { memberIds, type NodeId } from "../../consensus/raft/mod.ts";
-import type { BackupStatus, NodeStatus } from "../../model/wire/mod.ts";
+import type { BackupStatus } from "../../model/wire/mod.ts";
 import type { ClusterTime } from "../time/cluster_time.ts";
 import { checkReadiness } from "../core/cluster_view.ts";
 import type { NodeContext } from "../core/context.ts";
@@ -24,7 +25,7 @@ type Options = {
   readonly missing: MissingBackup;
   readonly continuous: ContinuousBackup | undefined;
   readonly nowMs: () => number;
-  readonly ask: (member: NodeId) => Promise<NodeStatus | undefined>;
+  readonly ask: (member: NodeId) => Promise<PeerReport | undefined>;
 };
 
 type Task = {
@@ -73,11 +74,12 @@ export class BackupSchedule {
     this.#options = options;
   }
 
-  get status(): Pick<BackupStatus, "task" | "problem"> {
-    return {
-      ...this.#task && { task: { id: this.#task.id, by: this.#task.by } },
-      ...this.#problem !== undefined && { problem: this.#problem },
-    };
+  get status(): Pick<BackupStatus, "problem"> {
+    return this.#problem === undefined ? {} : { problem: this.#problem };
+  }
+
+  get task(): BackupReport["task"] {
+    return this.#task && { id: this.#task.id, by: this.#task.by };
   }
 
   retryNow(): void {
@@ -102,8 +104,8 @@ export class BackupSchedule {
     if (!this.#isDue) return;
     const all = await Promise.all(memberIds(raft.membership).map(ask));
     if (raft.role !== "leader" || !this.#isDue) return;
-    const nodes = all.filter((status) => status !== undefined);
-    // That node has not stored its keys yet, or has a version that never does.
+    const nodes = all.filter((report) => report !== undefined);
+    // That node has not stored its keys yet.
     const encrypting = nodes.find(({ backup }) => backup?.keysId !== undefined);
     if (encrypting !== undefined && this.#context.recipients.chosen === undefined) {
       this.#problem = `${encrypting.id} encrypts backups, unlike the leader; ${SET_RECIPIENTS}`;
@@ -144,22 +146,22 @@ export class BackupSchedule {
    * machine. If that backup is lost, another node is preferred, because its maker may have lost the
    * mount of the shared directory.
    */
-  #choose(nodes: readonly NodeStatus[]): NodeId {
+  #choose(nodes: readonly PeerReport[]): NodeId {
     const { self, raft } = this.#context;
     const { known: { last }, missing, keysId } = this.#options;
     // A follower would learn of its task only seconds later, and no changes are saved until then.
     if (missing.hasMoved && !this.#failed.has(self)) return self;
-    const able = nodes.filter((status) =>
-      status.id === self ||
-      (status.backup !== undefined && status.backup.keysId === keysId() &&
-        checkReadiness(status, raft.commit - LAG_MAX) === null)
+    const able = nodes.filter((report) =>
+      report.id === self ||
+      (report.backup !== undefined && report.backup.keysId === keysId() &&
+        checkReadiness(report, raft.commit - LAG_MAX) === null)
     );
     if (able.every(({ id }) => this.#failed.has(id))) this.#failed.clear();
     // While `backup.to` is being changed, the leader needs a backup in its own location.
     const location = nodes.find(({ id }) => id === self)?.backup?.location;
-    const isUnfit = (backup?: BackupStatus) =>
+    const isUnfit = (backup?: BackupReport) =>
       backup?.accessProblem || (missing.isLost && (backup?.location ?? location) !== location);
-    const rank = ({ id, backup }: NodeStatus) =>
+    const rank = ({ id, backup }: PeerReport) =>
       (this.#failed.has(id) ? 8 : 0) + (isUnfit(backup) ? 4 : 0) + (id === self ? 2 : 0) +
       ((id === last?.by) === missing.isLost ? 1 : 0);
     return able.toSorted((a, b) => rank(a) - rank(b))[0]?.id ?? self;

@@ -1,21 +1,26 @@
-/** Asks members for their status over the links between nodes, with a time limit. */
+/** Asks members for their report or their status over the links, with a time limit. */
 
-import { jsonObjectOf, limits, sleep, utf8 } from "../../base/mod.ts";
+import { jsonObjectOf, limits, sleep } from "../../base/mod.ts";
 import { healthProblemOf, type MemberWithHealthReport } from "../../model/mod.ts";
+import type { PeerReport } from "../../consensus/peers/mod.ts";
 import type { Index, NodeId } from "../../consensus/raft/mod.ts";
 import type { NodeStatus } from "../../model/wire/mod.ts";
 import type { NodeContext } from "./context.ts";
 
 type Context = NodeContext & {
-  /** Returns this node's own status, as another member would get it. */
-  readonly onOwnRequest: () => NodeStatus;
+  /** Returns this node's own report, as another member would get it. */
+  readonly onOwnRequest: () => PeerReport;
 };
 
-type Question = { readonly to: NodeId; answer(status?: NodeStatus): void };
+/** `isDiskUnproven`: the time was over before the member's disk had answered. */
+export type CheckedReport = PeerReport & { readonly isDiskUnproven?: true };
 
-/** The timeout of a status request. The election timeout is used instead if it is shorter. */
+type Answers = { readonly reportRequest: PeerReport; readonly statusRequest: NodeStatus };
+type Question = { readonly to: NodeId; answer(answer?: Answers[keyof Answers]): void };
+
+/** The timeout of a request. The election timeout is used instead if it is shorter. */
 const ANSWER_MS_MAX = 500;
-/** `check` polls a member's status with exponential backoff between these two pauses. */
+/** `check` polls a member's report with exponential backoff between these two pauses. */
 const PAUSE_MS_MIN = 2;
 const PAUSE_MS_MAX = 100;
 /** How long `check` polls: long enough for a member with a hung disk to report the stall. */
@@ -33,41 +38,60 @@ export class ClusterView {
   }
 
   /**
-   * Gets the status of a member, which may be this node, with evidence of whether its disk works.
-   * Polls until the status shows a recent sync or a stalled disk. If time runs out first, the
+   * Gets the report of a member, which may be this node, with evidence of whether its disk works.
+   * Polls until the report shows a recent sync or a stalled disk. If time runs out first, the
    * result has `isDiskUnproven`. Returns undefined if the member does not answer.
    */
-  async check(member: NodeId, deadlineAt = Infinity): Promise<NodeStatus | undefined> {
+  async check(member: NodeId, deadlineAt = Infinity): Promise<CheckedReport | undefined> {
     const { clock, self, onOwnRequest } = this.#context;
     const askedAt = clock.now();
     const giveUpAt = Math.min(deadlineAt, askedAt + CHECK_MS_MAX);
     for (let pauseMs = PAUSE_MS_MIN;; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
-      const status = member === self ? onOwnRequest() : await this.ask(member);
-      if (status?.syncedAgoMs === undefined || status.diskStalledMs !== undefined) return status;
-      if (clock.now() - status.syncedAgoMs > askedAt - limits.diskProofMs) return status;
-      if (clock.now() >= giveUpAt) return { ...status, isDiskUnproven: true };
+      const report = member === self ? onOwnRequest() : await this.ask(member);
+      if (report?.syncedAgoMs === undefined || report.diskStalledMs !== undefined) return report;
+      if (clock.now() - report.syncedAgoMs > askedAt - limits.diskProofMs) return report;
+      if (clock.now() >= giveUpAt) return { ...report, isDiskUnproven: true };
       await sleep(clock, pauseMs);
     }
   }
 
-  /** The status of another member, or undefined if it did not answer in time. Never rejects. */
-  ask(member: NodeId, timeoutMs = this.#timeoutMs): Promise<NodeStatus | undefined> {
+  /** The report of another member, or undefined if it did not answer in time. Never rejects. */
+  ask(member: NodeId, timeoutMs = this.#timeoutMs): Promise<PeerReport | undefined> {
+    return this.#request(member, "reportRequest", timeoutMs);
+  }
+
+  /** Like `ask`, for the status that operators see. */
+  askStatus(member: NodeId): Promise<NodeStatus | undefined> {
+    return this.#request(member, "statusRequest", this.#timeoutMs);
+  }
+
+  #request<Kind extends keyof Answers>(
+    member: NodeId,
+    kind: Kind,
+    timeoutMs: number,
+  ): Promise<Answers[Kind] | undefined> {
     const id = ++this.#lastId;
     return new Promise((resolve) => {
-      const answer = (status?: NodeStatus) => {
+      const answer = (answer?: Answers[Kind]) => {
         this.#questions.delete(id);
         timer.cancel();
-        resolve(status);
+        resolve(answer);
       };
       const timer = this.#context.clock.after(timeoutMs, () => answer());
       this.#questions.set(id, { to: member, answer });
-      if (!this.#context.links.send(member, { kind: "statusRequest", id })) answer();
+      if (!this.#context.links.send(member, { kind, id })) answer();
     });
   }
 
-  answered(from: NodeId, id: number, bytes: Uint8Array): void {
+  onReport(from: NodeId, id: number, report: PeerReport): void {
     const question = this.#questions.get(id);
-    if (question?.to === from) question.answer(decodeStatus(bytes));
+    if (question?.to === from) question.answer(report);
+  }
+
+  /** Other versions may send more or fewer fields. */
+  onStatus(from: NodeId, id: number, json: Uint8Array): void {
+    const [question, status] = [this.#questions.get(id), jsonObjectOf(json)];
+    if (question?.to === from) question.answer("id" in status ? status as NodeStatus : undefined);
   }
 
   close(): void {
@@ -75,33 +99,23 @@ export class ClusterView {
   }
 }
 
-export function encodeStatus(status: NodeStatus): Uint8Array {
-  return utf8(JSON.stringify(status));
-}
-
-/** Parses a JSON status, or returns undefined. Other versions may send more or fewer fields. */
-function decodeStatus(bytes: Uint8Array): NodeStatus | undefined {
-  const status = jsonObjectOf(bytes);
-  return "id" in status ? status as NodeStatus : undefined;
-}
-
 /**
  * Returns null if a member is healthy and has applied the log up to `commit`, or else its problem.
- * `status` is the member's answer to {@link ClusterView.check}. `leader` holds the leader's status,
+ * `report` is the member's answer to {@link ClusterView.check}. `leader` holds the leader's report,
  * which can reveal a broken link that the member has not noticed yet.
  */
 export function checkReadiness(
-  status: NodeStatus | undefined,
+  report: CheckedReport | undefined,
   commit: Index,
   leader?: MemberWithHealthReport,
 ): string | null {
   // A drained node is about to be stopped, so it is not ready, however healthy it is.
-  if (status?.drained === true) return "is drained";
-  const followed = status?.leader ? { id: status.leader } : undefined;
-  const problem = healthProblemOf({ id: status?.id ?? "", status }, leader ?? followed);
-  if (status === undefined || problem !== null) return problem?.text ?? null;
-  if (status.leader === null) return "knows no leader";
-  if (status.isDiskUnproven === true) return "has a disk that has not answered yet";
-  const missing = commit - status.applied;
+  if (report?.drained === true) return "is drained";
+  const followed = report?.leader ? { id: report.leader } : undefined;
+  const problem = healthProblemOf({ id: report?.id ?? "", status: report }, leader ?? followed);
+  if (report === undefined || problem !== null) return problem?.text ?? null;
+  if (report.leader === null) return "knows no leader";
+  if (report.isDiskUnproven === true) return "has a disk that has not answered yet";
+  const missing = commit - report.applied;
   return missing > 0 ? `is ${missing} entries behind` : null;
 }

@@ -38,8 +38,8 @@ export class Relay {
     deadlineAt: number,
   ): Promise<Result<unknown, RelayFailure>> {
     const { clock, cluster, node } = this.#context;
-    const status = await cluster.ask(to, Math.max(0, deadlineAt - clock.now()));
-    if (status === undefined) return err("unreachable");
+    const report = await cluster.ask(to, Math.max(0, deadlineAt - clock.now()));
+    if (report === undefined) return err("unreachable");
     // The id is random, so that an answer from before a restart cannot match a new request.
     const id = hex(node.ports.random.bytes(ID_BYTES));
     if (!this.#send(to, { id, request })) return err("unreachable");

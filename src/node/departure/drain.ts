@@ -9,8 +9,8 @@
 
 import { err, limits, listText, ok, pollUntil, type Result, sleep } from "../../base/mod.ts";
 import { isLinkBroken, leaderAmong } from "../../model/mod.ts";
+import type { PeerReport } from "../../consensus/peers/mod.ts";
 import { type Index, majority, type NodeId } from "../../consensus/raft/mod.ts";
-import type { NodeStatus } from "../../model/wire/mod.ts";
 import { checkReadiness, type ClusterView } from "../core/cluster_view.ts";
 import type { Serving } from "../serving/serving.ts";
 import type { LeaderPriority } from "./leader_priority.ts";
@@ -24,7 +24,7 @@ type Context = ShutdownContext & {
 
 type Other = {
   readonly id: NodeId;
-  readonly status: NodeStatus | undefined;
+  readonly status: PeerReport | undefined;
   readonly lack: string | null;
 };
 
@@ -36,7 +36,7 @@ export class Drain {
   readonly #context: Context;
   #isDeciding = false;
   #running: Promise<Result<readonly NodeId[], string>> | null = null;
-  /** The other voters and their statuses at the last check. */
+  /** The other voters and their reports at the last check. */
   #others: readonly Other[] = [];
 
   constructor(context: Context) {
@@ -81,7 +81,7 @@ export class Drain {
   handOver(): void {
     const { priority, raft } = this.#context;
     const behind = [...raft.matched].filter(([, matched]) => matched < raft.commit);
-    // The voters that must not become leader. During a drain, the statuses in `#others` are fresh,
+    // The voters that must not become leader. During a drain, the reports in `#others` are fresh,
     // so any health problem excludes a voter. After the drain they are stale, so a voter is
     // excluded only if it reported being drained.
     const unfit = this.#others.filter(({ status }) =>

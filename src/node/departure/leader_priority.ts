@@ -9,10 +9,9 @@
 import { DEFAULT_LEADER_PRIORITY } from "../../base/mod.ts";
 import { isLinkBroken } from "../../model/mod.ts";
 import type { Index, NodeId, Term } from "../../consensus/raft/mod.ts";
-import type { NodeStatus } from "../../model/wire/mod.ts";
 import { checkReadiness, type ClusterView } from "../core/cluster_view.ts";
 import type { NodeContext } from "../core/context.ts";
-import type { PriorityReport } from "../../consensus/peers/mod.ts";
+import type { PeerReport, PriorityReport } from "../../consensus/peers/mod.ts";
 
 type Context = NodeContext & { readonly cluster: ClusterView };
 
@@ -94,16 +93,16 @@ export class LeaderPriority {
     const isCutOff = own?.backup?.accessProblem !== undefined && !own.backup.isFullOnly;
     const candidates = isCutOff ? this.#others : this.#higher;
     for (const id of this.#healthy.keys()) if (!candidates.includes(id)) this.#healthy.delete(id);
-    const statuses = await Promise.all(candidates.map((id) => cluster.check(id)));
+    const reports = await Promise.all(candidates.map((id) => cluster.check(id)));
     if (isStopped() || raft.term !== term) return;
     for (const [at, id] of candidates.entries()) {
-      const status = statuses[at];
-      const priority = status?.leaderPriority ?? DEFAULT_LEADER_PRIORITY;
+      const report = reports[at];
+      const priority = report?.leaderPriority ?? DEFAULT_LEADER_PRIORITY;
       // A node with priority 0 is not chosen even to rescue the backups.
-      const isBetter = canBackUp(status)
+      const isBetter = canBackUp(report)
         ? priority > (isCutOff ? 0 : this.#own)
         : priority > this.#own && !canBackUp(own);
-      if (!isBetter || !this.#canLead(status, commit)) this.#healthy.delete(id);
+      if (!isBetter || !this.#canLead(report, commit)) this.#healthy.delete(id);
       else if (this.#healthy.get(id)?.term !== term) {
         this.#healthy.set(id, { term, since: this.#now });
       }
@@ -112,13 +111,13 @@ export class LeaderPriority {
   }
 
   /** A successor must reach every voter that this leader reaches, or it would leave one out. */
-  #canLead(status: NodeStatus | undefined, commit: Index): boolean {
-    if (status === undefined || checkReadiness(status, commit) !== null) return false;
-    const { id, isStopping, damage } = status;
+  #canLead(report: PeerReport | undefined, commit: Index): boolean {
+    if (report === undefined || checkReadiness(report, commit) !== null) return false;
+    const { id, isStopping, damage } = report;
     const { unheard } = this.#context.raft;
     return !isStopping && !damage?.unrepaired &&
       this.#others.every((other) =>
-        unheard.includes(other) || !isLinkBroken({ id, status }, { id: other })
+        unheard.includes(other) || !isLinkBroken({ id, status: report }, { id: other })
       );
   }
 
@@ -161,8 +160,8 @@ export class LeaderPriority {
   }
 }
 
-function canBackUp(status: NodeStatus | undefined): boolean {
-  return status?.backup !== undefined && !status.backup.accessProblem && !status.backup.isUnchecked;
+function canBackUp(report: PeerReport | undefined): boolean {
+  return report?.backup !== undefined && !report.backup.accessProblem && !report.backup.isUnchecked;
 }
 
 function forgetBefore(records: Map<NodeId, { readonly at: number }>, time: number): void {

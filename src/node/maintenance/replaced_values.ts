@@ -139,7 +139,7 @@ export class ReplacedValues {
     const [{ voters }, { index }] = [raft.membership, raft.status.last];
     const others = voters.filter(({ id }) => id !== self);
     const answers = await Promise.all(others.map(({ id }) => cluster.ask(id)));
-    const knowing = answers.filter((status) => (status?.commit ?? 0) > index).length;
+    const knowing = answers.filter((report) => (report?.commit ?? 0) > index).length;
     const before = this.#confirmed.index === index ? this.#confirmed.count : 0;
     this.#confirmed = { index, count: knowing >= majority(voters.length) ? before + 1 : 0 };
     this.#confirmAt = clock.now() + CONFIRMATIONS.intervalMs;

@@ -337,7 +337,7 @@ export class MemberChanges implements MemberOperations {
   async #isUp(name: NodeId): Promise<boolean> {
     const { ask, raft: { leader } } = this.#parts;
     const [own, leaders] = await Promise.all([ask(name), leader ? ask(leader) : undefined]);
-    return own !== undefined || leaders?.linked?.includes(name) === true;
+    return own !== undefined || leaders?.linked.includes(name) === true;
   }
 
   /**

@@ -36,7 +36,7 @@ import {
   type StoredRegistry,
   storedRegistry,
 } from "../../consensus/members/mod.ts";
-import type { KeysByNode, PeerAddresses } from "../../consensus/peers/mod.ts";
+import type { KeysByNode, PeerAddresses, Refusal } from "../../consensus/peers/mod.ts";
 import {
   findMemberById,
   type Member,
@@ -294,15 +294,19 @@ export class LocalRegistry {
   }
 
   /** Why a connecting node is refused, for the logs of both nodes. Null if it is accepted. */
-  checkMember({ id, directory }: Member, membership: Membership): string | null {
+  checkMember({ id, directory }: Member, membership: Membership): Refusal | null {
     const member = this.#newest === null
       ? findMemberById(membership, id)
       : entryOf(this.#newest, id);
-    if (member === undefined) return `${id} is no member of this cluster`;
+    if (member === undefined) {
+      return { code: "other", reason: `${id} is no member of this cluster` };
+    }
     if (member.directory === "" || member.directory === directory) return null;
-    return `${id} is bound to data directory ${member.directory}, not ${directory}: its data was ` +
+    const reason =
+      `${id} is bound to data directory ${member.directory}, not ${directory}: its data was ` +
       `lost, or it was started on the wrong directory, or another process uses its name; read "A node ` +
       `lost its data" in docs/runbooks.md before you run "keva member replace ${shellWord(id)}"`;
+    return { code: "otherDirectory", reason };
   }
 
   /** Describes where the member registry differs from the configured nodes. */

@@ -157,7 +157,7 @@ export class Members {
         `; all need the same backup and --after-revision, and if keys have changed since the backup, ` +
         `${self} needs an empty data directory and a new invitation`;
     }
-    const refusals = [...links.refusals].map(([peer, reason]) => `${peer}: ${reason}`);
+    const refusals = [...links.refusals].map(([peer, { reason }]) => `${peer}: ${reason}`);
     if (raft.leader === null && refusals.length > 0) {
       const isOldData = this.#parts.level.stored < this.#parts.level.min && !raft.isBootstrapping;
       return `other nodes refuse ${self} (${refusals.join("; ")})${

@@ -1,7 +1,7 @@
 /** The dependencies that the classes in this folder share. */
 
+import type { PeerReport } from "../../consensus/peers/mod.ts";
 import type { NodeId } from "../../consensus/raft/mod.ts";
-import type { NodeStatus } from "../../model/wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { LevelConversion } from "../core/conversion.ts";
 import type { LogForkDetector } from "../integrity/forks.ts";
@@ -15,6 +15,6 @@ export type MemberParts = NodeContext & {
   readonly serving: Serving;
   readonly forks: LogForkDetector;
   readonly steadyTimeMs: () => number;
-  /** Asks a member, which may be this node, for its status. Undefined after a timeout. */
-  readonly ask: (member: NodeId) => Promise<NodeStatus | undefined>;
+  /** Asks a member, which may be this node, for its report. Undefined after a timeout. */
+  readonly ask: (member: NodeId) => Promise<PeerReport | undefined>;
 };

@@ -21,6 +21,7 @@ import {
   replacesOldCluster,
   type StoredRegistry,
 } from "../../consensus/members/mod.ts";
+import type { PeerReport } from "../../consensus/peers/mod.ts";
 import {
   findMemberById,
   type Index,
@@ -31,7 +32,6 @@ import {
   memberIds,
   type NodeId,
 } from "../../consensus/raft/mod.ts";
-import type { NodeStatus } from "../../model/wire/mod.ts";
 import { checkReadiness } from "../core/cluster_view.ts";
 import type { MemberParts } from "./parts.ts";
 
@@ -212,37 +212,37 @@ export class Reconciler {
     if (this.#now >= this.#target.until) {
       this.#target = { index: raft.commit, until: this.#now + node.timing.electionTimeoutMs };
     }
-    const statuses = await Promise.all(registry.entries.map(({ id }) => ask(id)));
+    const reports = await Promise.all(registry.entries.map(({ id }) => ask(id)));
     if (!this.#isCurrent || this.#parts.registry.applied?.revision !== registry.revision) return;
-    const idsWhere = (holds: (entry: RegistryEntry, status: NodeStatus) => boolean) =>
+    const idsWhere = (holds: (entry: RegistryEntry, report: PeerReport) => boolean) =>
       new Set(registry.entries.flatMap((entry, at) => {
-        const status = statuses[at];
-        return status !== undefined && holds(entry, status) ? [entry.id] : [];
+        const report = reports[at];
+        return report !== undefined && holds(entry, report) ? [entry.id] : [];
       }));
-    const ready = idsWhere(({ id }, status) => this.#isReady(id, status, registry));
-    const staying = statuses.filter((_, at) => registry.entries[at]?.desiredRole !== "leaving");
-    const finishing = idsWhere((entry, status) =>
-      this.#isFinishing(entry, status) || isHistoryAwaited(status, staying)
+    const ready = idsWhere(({ id }, report) => this.#isReady(id, report, registry));
+    const staying = reports.filter((_, at) => registry.entries[at]?.desiredRole !== "leaving");
+    const finishing = idsWhere((entry, report) =>
+      this.#isFinishing(entry, report) || isHistoryAwaited(report, staying)
     );
     const { membership } = raft;
     const step = nextMembershipStep({ registry, membership, leader: node.self, ready, finishing });
     await (step === null ? this.#replaceSilent(registry, ready) : this.#take(step, registry));
   }
 
-  #isReady(id: NodeId, status: NodeStatus, registry: StoredRegistry): boolean {
+  #isReady(id: NodeId, report: PeerReport, registry: StoredRegistry): boolean {
     const { node, raft } = this.#parts;
     const { index } = this.#target;
     const isStored = id === node.self || (raft.matched.get(id) ?? 0) >= index;
-    return isStored && checkReadiness(status, index) === null &&
-      (status.bookRevision ?? 0) >= registry.revision;
+    return isStored && checkReadiness(report, index) === null &&
+      (report.bookRevision ?? 0) >= registry.revision;
   }
 
   /** Whether a leaving member still has open requests, which delay its removal up to a timeout. */
-  #isFinishing({ id, directory, desiredRole }: RegistryEntry, status: NodeStatus): boolean {
+  #isFinishing({ id, directory, desiredRole }: RegistryEntry, report: PeerReport): boolean {
     if (desiredRole !== "leaving" || isVoter(this.#parts.raft.membership, id)) return false;
     const since = this.#finishingSince.get(directory) ?? this.#now;
     this.#finishingSince.set(directory, since);
-    return status.hasLeft !== true && this.#now < since + limits.requestTimeoutMs;
+    return report.hasLeft !== true && this.#now < since + limits.requestTimeoutMs;
   }
 
   async #take(step: MembershipStep, registry: StoredRegistry): Promise<void> {
@@ -313,10 +313,10 @@ export class Reconciler {
 
 /** Whether a member has history that all `staying` ones lack, and one of them is still fetching. */
 function isHistoryAwaited(
-  { history: own }: NodeStatus,
-  staying: readonly (NodeStatus | undefined)[],
+  { history: own }: PeerReport,
+  staying: readonly (PeerReport | undefined)[],
 ): boolean {
-  const others = staying.flatMap((status) => status?.history ?? []);
+  const others = staying.flatMap((report) => report?.history ?? []);
   return own !== undefined && others.some(({ isFetching }) => isFetching) &&
     others.every(({ oldestRevision }) => oldestRevision > own.oldestRevision);
 }

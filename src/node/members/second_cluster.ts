@@ -93,7 +93,7 @@ async function callOldMember(
     const answer = await call({ ports, self: asOld }, dialed, request);
     if (answer.ok) return answer.value.cluster === old.cluster ? "running" : "gone";
     // "silent" means that the member runs, but hung up because it does not know this node's key.
-    return dialed.key !== null && !answer.error.isRefused ? "silent" : "gone";
+    return dialed.key !== null && answer.error.refusal === null ? "silent" : "gone";
   } catch (error) {
     if (error instanceof NetworkError) return "gone";
     throw error;

@@ -117,10 +117,11 @@ export class Seeds {
         contains(linkedAddresses, address) || await this.#visit(expectedAt(address), address)
       ),
     );
-    if (others.length === 0 || answers.includes(true)) return null;
+    // A seed that leads only to members is right, even while those are down.
+    const isOfMember = (address: Address) => contains(missingAddresses.flat(), address);
+    if (others.every(isOfMember) || answers.includes(true)) return null;
     const shown = others.slice(0, ADDRESSES_SHOWN).map(({ host, port }) => hostAndPort(host, port));
     const more = others.length > shown.length ? ` and ${others.length - shown.length} more` : "";
-    // `isSeedProblemAbout` reads this sentence, also in other releases, so its words must stay.
     return `seed ${seedText(seed)}: no other member answers at ${shown.join(", ")}${more}`;
   }
 

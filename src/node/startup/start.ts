@@ -134,6 +134,8 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
     },
     onCall: (request) => node?.inbox.onCall(request) ?? Promise.resolve(EMPTY),
     onMessage: (from, message) => node?.inbox.onMessage(from, message),
+    // Only a node that runs answers a request for its status.
+    ownReport: () => (node as Node).inbox.ownReport(),
     isPredecessor: (cluster) => cluster === (registry.inherited ?? registry.predecessor)?.cluster,
     answers: (peer) => node?.inbox.answers(peer) ?? Promise.resolve(false),
     onUp: (peer) => node?.inbox.onPeerUp(peer),

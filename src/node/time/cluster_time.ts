@@ -18,6 +18,7 @@
 
 import { assert } from "../../base/mod.ts";
 import { recordTimeJumpCommand, type TimeJump, type Write } from "../../state/kv/mod.ts";
+import type { ClockReport } from "../../consensus/peers/mod.ts";
 import { majority, type NodeId } from "../../consensus/raft/mod.ts";
 import type { NodeStatus } from "../../model/wire/mod.ts";
 import type { ClusterView } from "../core/cluster_view.ts";
@@ -28,7 +29,7 @@ type Context = NodeContext & { readonly cluster: ClusterView };
 
 export type ClockStatus = Pick<
   NodeStatus,
-  "clusterTimeMs" | "timeCorrectionMs" | "unrecordedTimeJump" | "wallTimeMs" | "clockSet"
+  "clusterTimeMs" | "timeCorrectionMs" | "wallTimeMs" | "clockSet"
 >;
 
 /** How often a follower asks the leader for the time. In between, clocks drift less than 1 ms. */
@@ -56,8 +57,8 @@ export class ClusterTime {
   #aheadMs: number | null = null;
   /** Wall time minus monotonic time of this machine, at the last check. */
   #wallAheadMs: number;
-  /** Each peer's wall clock minus our monotonic time. Null if its version does not report it. */
-  readonly #othersAheadMs = new Map<NodeId, number | null>();
+  /** Each peer's wall clock minus our monotonic time. */
+  readonly #othersAheadMs = new Map<NodeId, number>();
   /** When this node, as leader, began to wait for the wall clocks of the other voters. */
   #waitingSince: number | null = null;
   #askAt = 0;
@@ -81,7 +82,7 @@ export class ClusterTime {
     return this.#timesSet;
   }
 
-  get status(): ClockStatus {
+  get report(): ClockReport {
     const { clock, state } = this.#context;
     const { correctionMs } = state().timeSetting;
     const { jump } = this;
@@ -90,6 +91,13 @@ export class ClusterTime {
       ...this.#aheadMs !== null && { clusterTimeMs: this.nowMs() },
       ...jump !== null && { unrecordedTimeJump: jump },
       ...correctionMs !== 0 && { timeCorrectionMs: correctionMs },
+    };
+  }
+
+  get status(): ClockStatus {
+    const { unrecordedTimeJump: _, ...clocks } = this.report;
+    return {
+      ...clocks,
       ...this.#set !== null && {
         clockSet: { byMs: this.#set.byMs, agoMs: Math.round(this.#monotonicMs() - this.#set.at) },
       },
@@ -197,19 +205,18 @@ export class ClusterTime {
   async #ask(member: NodeId): Promise<void> {
     const { clock, cluster, raft } = this.#context;
     // Use a longer timeout while this node does not know the cluster time yet.
-    const status = await cluster.ask(member, this.isKnown ? undefined : PEER_CLOCKS_TIMEOUT_MS);
-    if (status === undefined) return;
-    const { wallTimeMs, clusterTimeMs, timeCorrectionMs = 0 } = status;
+    const report = await cluster.ask(member, this.isKnown ? undefined : PEER_CLOCKS_TIMEOUT_MS);
+    if (report === undefined) return;
+    const { wallTimeMs, clusterTimeMs, timeCorrectionMs = 0 } = report;
     const monotonicMs = this.#monotonicMs();
-    this.#othersAheadMs.set(member, wallTimeMs === undefined ? null : wallTimeMs - monotonicMs);
-    if (wallTimeMs === undefined) return;
+    this.#othersAheadMs.set(member, wallTimeMs - monotonicMs);
     const isLeader = member === raft.leader;
     if (isLeader) this.#askAt = clock.now() + (clusterTimeMs === undefined ? 0 : ASK_INTERVAL_MS);
     if (clusterTimeMs === undefined || !(isLeader || this.#aheadMs === null)) return;
     // Network delay is not added, so this node's time is behind the sender's, never ahead.
     this.#aheadMs = clusterTimeMs - timeCorrectionMs - monotonicMs;
     // This node may lead before the jump is in the log, and must then record it.
-    this.#jump = status.unrecordedTimeJump ?? null;
+    this.#jump = report.unrecordedTimeJump ?? null;
   }
 
   #takeFromClocks(): void {
@@ -235,7 +242,7 @@ export class ClusterTime {
   }
 
   get #clocksAheadMs(): number[] {
-    return [this.#readWall(), ...this.#othersAheadMs.values()].filter((ms) => ms !== null);
+    return [this.#readWall(), ...this.#othersAheadMs.values()];
   }
 
   /** Checks whether this machine's wall clock has jumped. If so, counts and logs the jump. */

@@ -205,10 +205,10 @@ export class TimeCorrection {
   async #correctionByClocks(): Promise<number | null> {
     const { self, raft: { membership: { voters } }, time, cluster } = this.#context;
     const answers = await Promise.all(
-      voters.map(({ id }) => id === self ? time.status : cluster.ask(id, PEER_CLOCKS_TIMEOUT_MS)),
+      voters.map(({ id }) => id === self ? time.report : cluster.ask(id, PEER_CLOCKS_TIMEOUT_MS)),
     );
-    const corrections = answers.flatMap((status) => {
-      const { wallTimeMs, clusterTimeMs, timeCorrectionMs = 0 } = status ?? {};
+    const corrections = answers.flatMap((report) => {
+      const { wallTimeMs, clusterTimeMs, timeCorrectionMs = 0 } = report ?? {};
       if (wallTimeMs === undefined || clusterTimeMs === undefined) return [];
       return Math.round(wallTimeMs - clusterTimeMs + timeCorrectionMs);
     });

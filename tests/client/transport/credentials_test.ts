@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { KevaClient } from "../../../src/client/mod.ts";
+import { problemResponse } from "../../../src/api/http/response.ts";
 import { TOKEN_UNKNOWN_ON_STALE_NODE } from "../../../src/api/service/auth/authentication.ts";
 import { done, fakeCluster, problem, type Step } from "../fake_cluster.ts";
 
@@ -56,7 +57,8 @@ Deno.test("KevaClient.ready() waits for a node that lags, but not for a wrong to
   const ready = (waitMs: number, ...steps: Step[]) =>
     new KevaClient({ endpoints: ["http://h"], fetch: fakeCluster(...steps).fetch, discover: false })
       .ready({ waitMs });
-  const lagging = problem(401, { ...TOKEN_UNKNOWN_ON_STALE_NODE });
+  const { body, ...init } = problemResponse(TOKEN_UNKNOWN_ON_STALE_NODE);
+  const lagging = new Response(body as string, init);
   await ready(Infinity, "refused", fine(), lagging, fine(), fine());
   await assert.rejects(ready(Infinity, fine(), refused()), { code: "unauthenticated" });
   await assert.rejects(ready(0, "refused"), { code: "unreachable" });

@@ -2,7 +2,7 @@
 
 import * as fc from "fast-check";
 import { utf8 } from "../../../src/base/mod.ts";
-import type { FramedMessage } from "../../../src/consensus/peers/types.ts";
+import type { FramedMessage, PeerMessage } from "../../../src/consensus/peers/types.ts";
 import type { Entry, Member, Membership, Message } from "../../../src/consensus/raft/mod.ts";
 
 export const ENDS = { from: "n1", to: "n2" } as const;
@@ -86,6 +86,8 @@ const KINDS: readonly fc.Arbitrary<FramedMessage>[] = [
   other("stateRequest", { index: count }),
   other("valueRequest", { id: count, key: bytes, revision: count, asOf: count }),
   other("valueReply", { id: count, applied: count, value: fc.option(bytes) }),
+  other("notice", { json: bytes }),
+  other("historyPart", { bytes }),
 ];
 
 export const message: fc.Arbitrary<FramedMessage> = fc.oneof(...KINDS);
@@ -100,12 +102,12 @@ const entries: Entry[] = [
   { ...at(8, 7), kind: "membership", payload: utf8("members") },
 ];
 
-function raftMessage(message: Message): FramedMessage {
+function raftMessage(message: Message): FramedMessage & PeerMessage {
   return { kind: "raft", message };
 }
 
 /** One message of each released kind, ordered by the number of the kind. */
-export const RELEASED_EXAMPLES: readonly FramedMessage[] = [
+export const RELEASED_EXAMPLES: readonly (FramedMessage & PeerMessage)[] = [
   raftMessage({ ...envelope, kind: "voteRequest", pre: true, transfer: false, last: at(5, 2) }),
   raftMessage({ ...envelope, kind: "voteReply", pre: false, granted: true }),
   raftMessage({ ...envelope, kind: "append", previous: at(5, 2), commit: 4, entries }),
@@ -144,10 +146,13 @@ export const RELEASED_EXAMPLES: readonly FramedMessage[] = [
 ];
 
 /** The messages with which nodes of format version 4 repair a value. */
-export const VALUE_EXAMPLES: readonly FramedMessage[] = [
+export const VALUE_EXAMPLES: readonly (FramedMessage & PeerMessage)[] = [
   { kind: "valueRequest", id: 3, key: utf8("colour"), revision: 6, asOf: 2 ** 40 },
   { kind: "valueReply", id: 3, applied: 8, value: utf8("red") },
   { kind: "valueReply", id: 4, applied: 8, value: null },
 ];
 
-export const EXAMPLES: readonly FramedMessage[] = [...RELEASED_EXAMPLES, ...VALUE_EXAMPLES];
+export const EXAMPLES: readonly (FramedMessage & PeerMessage)[] = [
+  ...RELEASED_EXAMPLES,
+  ...VALUE_EXAMPLES,
+];

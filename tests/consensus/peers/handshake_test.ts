@@ -13,7 +13,13 @@ import {
   encodeRefusal,
   encodeWelcome,
   type Greeting,
+  plainRefusal,
 } from "../../../src/consensus/peers/handshake.ts";
+import {
+  type Refusal,
+  REFUSAL_CODES,
+  type RefusalCode,
+} from "../../../src/consensus/peers/types.ts";
 import { PeerIdentities } from "../../../src/consensus/peers/peer_identities.ts";
 import type { SelfIdentity } from "../../../src/consensus/peers/mod.ts";
 import { golden, hexDump } from "../../support/golden.ts";
@@ -34,6 +40,12 @@ function greeting(id: string, to: string, over: Partial<Greeting> = {}): Greetin
   return { ...decoded.value, ...over };
 }
 
+/** The frame for a node that supports the levels up to `max`. */
+function refusal(refusal: Refusal, max: number): Uint8Array {
+  const to = greeting("n2", "n1", { levels: { min: 4, max } });
+  return encodeRefusal(hash, refusal, { self: identity("n1"), to });
+}
+
 /** The reason with which a node refused a connection. */
 function refusalIn(bytes: readonly number[]): string {
   const reader = new FrameReader(hash, limits.peerFrameBytesMax);
@@ -42,7 +54,7 @@ function refusalIn(bytes: readonly number[]): string {
   const frame = reader.next();
   if (!frame.ok || frame.value === null) return "no answer";
   const answer = decodeWelcomeOrRefusal(frame.value);
-  return answer.ok ? "welcome" : answer.error;
+  return answer.ok ? "welcome" : answer.error.reason;
 }
 
 /** Connects to n1, sends `bytes`, and returns the answer. */
@@ -74,13 +86,34 @@ Deno.test("decodeHello() and decodeWelcomeOrRefusal() give back who a node is", 
   });
   const welcome = decodeWelcomeOrRefusal(frameOf(encodeWelcome(hash, self, "n2")));
   assert.deepEqual(welcome, { ok: true, value: expected });
-  const refusal = decodeWelcomeOrRefusal(frameOf(encodeRefusal(hash, "no\n\x1b[31m")));
-  assert.deepEqual(refusal, { ok: false, error: "refused: no\\u{a}\\u{1b}[31m" });
+});
+
+Deno.test("a refusal keeps its code, which with a node of level 4 follows from the sentence", () => {
+  const sent = (code: RefusalCode, reason: string, max: number) => {
+    const answer = decodeWelcomeOrRefusal(frameOf(refusal({ code, reason }, max)));
+    return answer.ok ? null : answer.error.refusal;
+  };
+  for (const code of REFUSAL_CODES) {
+    assert.deepEqual(sent(code, "no\n\x1b[31m", 5), {
+      code,
+      reason: "refused: no\\u{a}\\u{1b}[31m",
+    });
+  }
+  const sentences = [
+    ["n2 is bound to data directory 0a, not 0b: its data was lost", "otherDirectory"],
+    ["n2 already runs in another process, on a copy of its data directory", "duplicateProcess"],
+    ["n2 was at start 12 of its data directory before, now at 3", "oldCopy"],
+    ["n2 claims the identity of this node", "sameName"],
+    ["n2 is no member of this cluster", "other"],
+  ] as const;
+  for (const [text, code] of sentences) {
+    assert.deepEqual([sent("other", text, 4)?.code, sent("other", text, 5)?.code], [code, "other"]);
+  }
 });
 
 Deno.test("decodeHello() and decodeWelcomeOrRefusal() answer any bytes with a value or an error", async () => {
   const bodies = fc.tuple(
-    fc.constantFrom(hello("n1", "n2"), encodeRefusal(hash, "no")),
+    fc.constantFrom(hello("n1", "n2"), refusal(plainRefusal("no"), 5)),
     fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 4 }),
     fc.nat(100),
   );
@@ -122,7 +155,7 @@ Deno.test("checkGreeting() accepts members of this cluster that support its leve
   for (const [greeting, says] of table) {
     const checked = checkGreeting(greeting, self);
     if (says === null) assert.ok(checked.ok);
-    else assert.match(checked.ok ? "accepted" : checked.error, says);
+    else assert.match(checked.ok ? "accepted" : checked.error.reason, says);
   }
 });
 
@@ -133,24 +166,24 @@ Deno.test("PeerIdentities admit the same and later starts of one directory only 
   assert.equal(admit(5), null);
   assert.equal(admit(5), null, "reconnected");
   assert.equal(admit(6), null, "restarted");
-  assert.match(admit(5) ?? "", /n2 was at start 6 of its data directory before, now at 5/);
-  assert.match(admit(7, "empty") ?? "", /n2 had data directory/);
+  assert.match(admit(5)?.reason ?? "", /n2 was at start 6 of its data directory before, now at 5/);
+  assert.match(admit(7, "empty")?.reason ?? "", /n2 had data directory/);
   assert.equal(admit(1, "dir n3", "n3"), null, "somebody else");
 });
 
 Deno.test("PeerIdentities forget a directory that the membership has ruled out", () => {
   let bound: string | null = null;
   const identities = new PeerIdentities((id, directory) =>
-    bound === null || directory === bound ? null : `${id} is not on ${bound}`
+    bound === null || directory === bound ? null : plainRefusal(`${id} is not on ${bound}`)
   );
   const admit = (directory: string) =>
     identities.admit(greeting("n2", "n1", { directory: idBytes(directory) }));
   assert.equal(identities.directoryOf("n2"), undefined);
   assert.equal(admit("emptied"), null);
-  assert.match(admit("true") ?? "", /n2 had data directory/);
+  assert.match(admit("true")?.reason ?? "", /n2 had data directory/);
   bound = hex(idBytes("true"));
   assert.equal(identities.isOutdated("n2"), true);
-  assert.match(admit("emptied") ?? "", /n2 is not on/);
+  assert.match(admit("emptied")?.reason ?? "", /n2 is not on/);
   assert.equal(admit("true"), null);
   assert.deepEqual([identities.isOutdated("n2"), identities.directoryOf("n2")], [false, bound]);
 });
@@ -160,7 +193,7 @@ Deno.test("encodeHello(), encodeWelcome() and encodeRefusal() write the golden b
   const dumps = [
     `hello\n${hexDump(encodeHello(hash, self, "n2"))}`,
     `welcome\n${hexDump(encodeWelcome(hash, self, "n2"))}`,
-    `refusal\n${hexDump(encodeRefusal(hash, "not you"))}`,
+    `refusal\n${hexDump(refusal(plainRefusal("not you"), 4))}`,
   ];
   golden(import.meta.url, "handshake.txt", dumps.join("\n"));
 });

@@ -6,7 +6,7 @@ import { Links, type PeerMessage, PlainTransport } from "../../../src/consensus/
 import { MemoryLog } from "../../support/memory_log.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
 import { ENDS, EXAMPLES } from "./arbitraries.ts";
-import { addressOf, hash, identity, note, type Talker, World } from "./world.ts";
+import { addressOf, hash, identity, note, REPORT, type Talker, World } from "./world.ts";
 
 async function pair(world: World): Promise<[Talker, Talker]> {
   const n1 = await world.start("n1", ["n2"]);
@@ -93,7 +93,8 @@ Deno.test("Links report each break once, and go on after it", async () => {
 Deno.test("Links end when the membership no longer admits the peer, and say why to it", async () => {
   const world = new World();
   const admitted = new Set(["n2"]);
-  const refuse = (id: string) => admitted.has(id) ? null : `${id} is gone`;
+  const refuse = (id: string) =>
+    admitted.has(id) ? null : { code: "other", reason: `${id} is gone` } as const;
   const n1 = world.talker("n1", ["n2"], {}, "n1", refuse);
   await n1.links.start();
   const n2 = await world.start("n2", ["n1"]);
@@ -107,7 +108,10 @@ Deno.test("Links end when the membership no longer admits the peer, and say why 
   n2.links.send("n1", note(1));
   n1.links.review();
   await world.clock.until(() => n2.links.refusals.size > 0);
-  assert.deepEqual([...n2.links.refusals], [["n1", "refused: n2 is gone"]]);
+  assert.deepEqual([...n2.links.refusals], [["n1", {
+    code: "other",
+    reason: "refused: n2 is gone",
+  }]]);
   assert.deepEqual([n1.links.isUp("n2"), n2.links.isUp("n1"), n1.heard], [false, false, []]);
 
   admitted.add("n2");
@@ -309,9 +313,22 @@ function spied(world: World, writes: number[]): Links {
     peers: new Map([["n2", [addressOf("n2")]]]),
     onCall: ({ body }) => Promise.resolve(body),
     checkMember: () => null,
+    ownReport: () => REPORT,
     onMessage: () => {},
     answers: () => Promise.resolve(false),
     onUp: () => {},
     onDown: () => {},
   });
 }
+
+Deno.test("Links speak level 4 only with a peer that knows no later one", async () => {
+  for (const [max, kind] of [[4, "statusRequest"], [5, "reportRequest"]] as const) {
+    const world = new World();
+    const n1 = await world.start("n1", ["n2"]);
+    const n2 = await world.start("n2", ["n1"], { levels: { min: 4, max } });
+    await world.clock.until(() => n1.links.isUp("n2"));
+    n1.links.send("n2", { kind: "reportRequest", id: 1 });
+    await world.clock.until(() => n2.heard.length > 0);
+    assert.equal(n2.heard[0]?.message.kind, kind);
+  }
+});

@@ -6,6 +6,7 @@ import {
   Links,
   type LinksOptions,
   type PeerMessage,
+  type PeerReport,
   PlainTransport,
   type SelfIdentity,
   type StatusRequest,
@@ -45,6 +46,12 @@ export function identity(id: string, over: Partial<SelfIdentity> = {}): SelfIden
   const directory = idBytes(`dir ${id}`);
   return { id, cluster: idBytes("cluster"), directory, boot: 1, levels: LEVELS, ...over };
 }
+
+export const REPORT: PeerReport = {
+  ...{ id: "n1", role: "leader", term: 2, leader: "n1", commit: 7, applied: 7 },
+  ...{ diskFull: false, linked: ["n2"], wallTimeMs: 1, syncedAgoMs: 3 },
+  backup: { task: { id: "2.1", by: "n2" } },
+};
 
 export function note(id: number): StatusRequest {
   return { kind: "statusRequest", id };
@@ -92,6 +99,7 @@ export class World {
       peers: new Map(peers.map((peer) => [peer, [addressOf(peer)]])),
       onCall: ({ body }) => Promise.resolve(body),
       checkMember,
+      ownReport: () => REPORT,
       onMessage: (from, message) => void heard.push({ from, message }),
       answers: () => Promise.resolve(false),
       onUp: (peer) => void events.push(`up ${peer}`),

@@ -92,7 +92,10 @@ export const greetings: Target = {
       encodeHello(hash, { ...SELF, id: "n1" }, "n2"),
       encodeLinkRenewalHello(hash, { ...SELF, id: "n1" }, "n2"),
       encodeWelcome(hash, { ...SELF, id: "n1" }, "n2"),
-      encodeRefusal(hash, "n1 belongs to cluster 00, but n2 to 01"),
+      encodeRefusal(hash, { code: "other", reason: "n1 belongs to cluster 00, but n2 to 01" }, {
+        self: SELF,
+        to: { ...SELF, from: "n1", to: "n2" },
+      }),
     ].map((frame) => frame.subarray(FRAME_HEADER_BYTES - 1)),
   run(input) {
     const frame = { kind: input[0] ?? 0, body: input.subarray(1) };
@@ -102,20 +105,22 @@ export const greetings: Target = {
       !(hello.ok && answer.ok),
       () => "a greeting was decoded both as a request and as an answer",
     );
-    if (!answer.ok) expectPrintable(answer.error, "the refusal");
+    if (!answer.ok) expectPrintable(answer.error.reason, "the refusal");
     const greeting = hello.ok ? hello : answer;
     if (!greeting.ok) {
-      const errors = [hello, answer].map((one) => one.ok ? "" : one.error);
+      const errors = [hello.ok ? "" : hello.error, answer.ok ? "" : answer.error.reason];
       return errors.find((error) => !/^refused|^the /.test(error)) ?? "refused";
     }
     const checked = checkGreeting(greeting.value, SELF);
-    if (!checked.ok) expectPrintable(checked.error, "the reason");
+    if (!checked.ok) expectPrintable(checked.error.reason, "the reason");
     expect(
       printableNodeId(greeting.value.from).length < 1000,
       () => "the name of a peer is too long for a log line",
     );
     if (checked.ok) expectGreetingAgain(greeting.value, input, frame);
-    return checked.ok ? "welcome" : /too old|belongs|wants|claims/.exec(checked.error)?.[0] ?? "";
+    return checked.ok
+      ? "welcome"
+      : /too old|belongs|wants|claims/.exec(checked.error.reason)?.[0] ?? "";
   },
 };
 

@@ -178,9 +178,9 @@ Deno.test("diagnose: a node on an emptied directory needs the runbook, not a che
   const linkFailures = [{ to: "n3", reason: "n3 is bound to data directory 01, not 02" }];
   const { findings: [finding] } = diagnose(clusterOf({
     n2: { linked: ["n1"], linksTo: ["n1"], linksFrom: ["n1"], linkFailures },
-    n3: { linked: ["n1"], linksTo: ["n1"], linksFrom: ["n1"] },
+    n3: { linked: ["n1"], linksTo: ["n1"], linksFrom: ["n1"], isOnOtherDirectory: true },
   }));
-  assert.match(finding?.fix ?? "", /"A node lost its data"/);
+  assert.match(finding?.fix ?? "", /^Start n3 .*"A node lost its data"/);
   assert.equal(finding?.command, undefined);
 });
 
@@ -418,17 +418,6 @@ Deno.test("diagnose: credentials that end, unless they were replaced or revoked"
   for (const [changes, wanted] of cases) {
     assert.deepEqual(diagnose(clusterOf(changes)).findings.map(({ problem }) => problem), wanted);
   }
-});
-
-Deno.test("diagnose: a seed with the address of a member is no finding", () => {
-  const cluster = clusterOf({});
-  const peerAddress = cluster.members[1]?.peerAddress;
-  const seedProblems = [`seed name: no other member answers at ${peerAddress}`];
-  const members = cluster.members.map((one) => ({
-    ...one,
-    ...one.status && { status: { ...one.status, seedProblems } },
-  }));
-  assert.deepEqual(diagnose({ ...cluster, members }).findings, []);
 });
 
 Deno.test("diagnose: a lost value makes keva status fail, unlike one that is being repaired", () => {

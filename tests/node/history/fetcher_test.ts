@@ -73,7 +73,7 @@ async function reboot(cluster: SimCluster, id: string): Promise<void> {
 function settled(cluster: SimCluster): Promise<void> {
   return cluster.clock.until(() =>
     cluster.running.every((id) =>
-      !cluster.node(id).parts.collector.probedStatus().history?.isFetching
+      !cluster.node(id).parts.collector.detailedStatus().history?.isFetching
     )
   );
 }
@@ -142,7 +142,7 @@ test("the last member with the history leaves only when another has it", async (
   await dropLogs(cluster);
   await cluster.grow("n2", "n1");
   assert.ok(
-    cluster.node("n2").parts.collector.probedStatus().history?.isFetching,
+    cluster.node("n2").parts.collector.detailedStatus().history?.isFetching,
     "it serves before it has the history",
   );
   valueOf(

@@ -37,6 +37,7 @@ Deno.test("members: a node with an emptied disk reports why it takes no part, an
   for (const id of cluster.ids) await cluster.start(id);
   await cluster.clock.advance(LONG_MS);
   const { trouble, term, leader } = cluster.node("n1").status();
+  assert.equal(cluster.node("n1").status().isOnOtherDirectory, true);
   assert.match(trouble ?? "", /other nodes refuse n1 \(n2: refused: n1 is bound to data dir/);
   assert.match(trouble ?? "", /its data was lost.*"A node lost its data" in docs\/runbooks\.md/);
   assert.deepEqual({ term, leader }, { term: 0, leader: null });

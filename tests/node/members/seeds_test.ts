@@ -41,8 +41,8 @@ for (const isKeyed of [false, true]) {
     assert.deepEqual(seedLines(cluster), lines);
   });
 
-  Deno.test(`seeds ${keys}: those of this node and of linked members are not reported`, async () => {
-    const cluster = await withSeeds([{ host: "n1" }, { host: "n2" }], isKeyed);
+  Deno.test(`seeds ${keys}: those of members are not reported, also if they are down`, async () => {
+    const cluster = await withSeeds([{ host: "n1" }, { host: "n2" }, { host: "n3" }], isKeyed);
     await cluster.clock.advance(MINUTE_MS);
     cluster.crash("n3");
     await cluster.clock.advance(MINUTE_MS);
@@ -70,12 +70,17 @@ Deno.test("seeds: the key of the member that is known at an address is tried fir
 });
 
 Deno.test("seeds: one that fails again and again does not flood the log", async () => {
-  const cluster = await withSeeds([{ host: "n3" }]);
+  const cluster = await withSeeds([{ host: "alias" }]);
+  let isKnown = false;
+  const resolve = (host: string) =>
+    Promise.resolve(host !== "alias" ? [host] : isKnown ? ["n2"] : []);
+  Object.assign(cluster.node("n1").parts.node.ports.network, { resolve });
+  cluster.crash("n3");
   for (let round = 0; round < 3; round++) {
-    cluster.crash("n3");
+    isKnown = false;
     await cluster.clock.advance(MINUTE_MS / 2);
     assert.equal(cluster.node("n1").status().seedProblems?.length, 1);
-    await cluster.start("n3");
+    isKnown = true;
     await cluster.clock.advance(1.5 * MINUTE_MS);
     assert.equal(cluster.node("n1").status().seedProblems, undefined);
   }

@@ -59,7 +59,7 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
     file: "src/node/members/reconciler.ts",
     net: "tests/node/history/fetcher_test.ts",
     only: "the last member",
-    find: " || isHistoryAwaited(status, staying)",
+    find: " || isHistoryAwaited(report, staying)",
     replace: "",
     expects: /AssertionError/,
   },

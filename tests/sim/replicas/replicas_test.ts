@@ -297,7 +297,7 @@ Deno.test("replicas: the founder tells its server when it has a second voter", a
 Deno.test("replicas: the status of a lone founder says that it refuses clients", async () => {
   const { fleet, pod } = started(3);
   await fleet.clock.until(() => pod(0).node !== undefined);
-  const status = () => Node.partsOf(pod(0).node as Node).collector.probedStatus();
+  const status = () => Node.partsOf(pod(0).node as Node).collector.detailedStatus();
   // An outage would keep it from promoting the second voter.
   assert.deepEqual([status().lacksVoters, status().outage], [true, undefined]);
   await untilVoters(fleet, THREE);

@@ -21,7 +21,7 @@ import {
   type SecureEndpoint,
   sleep,
 } from "../../../base/mod.ts";
-import { LEVELS, parseRemoteReason } from "../../../model/mod.ts";
+import { LEVELS } from "../../../model/mod.ts";
 import {
   decodeMemberRpc,
   encodeMemberRpc,
@@ -250,12 +250,16 @@ async function ask(
   const request = encodeMemberRpc({ ...application, quota });
   const answer = await call({ ports, self }, dialed.value, request);
   if (!answer.ok) {
-    const { reason, isRefused } = answer.error;
+    const { reason, refusal } = answer.error;
     // A member with this node's name refuses the handshake, which is reported as a name conflict.
-    if (isRefused && parseRemoteReason(reason) === "sameName") {
+    if (refusal?.code === "sameName") {
       return err({ reason: nameTakenText(self.id), isFinal: true, isSent: true, conflict: "name" });
     }
-    return err({ reason: `${where} ${reason}`, isFinal: isRefused, isSent: !isRefused });
+    return err({
+      reason: `${where} ${reason}`,
+      isFinal: refusal !== null,
+      isSent: refusal === null,
+    });
   }
   const decoded = decodeMemberRpc(answer.value.body);
   const message = decoded.ok ? decoded.value : undefined;
