@@ -91,10 +91,14 @@ const UNIT_SECONDS = 1;
 /** The end-to-end files that `deno task test` runs. Other short tests cover every protocol. */
 const SHORT_END_TO_END = ["reads", "majority", "leader_kills", "init", "etcdctl", "dkv", "distkv"]
   .map((name) => `${END_TO_END}${name}_test.ts`);
-/** `deno task test` runs these simulations although they are long, and starts them early. */
-const SIMULATIONS = ["new_seeds", "replicas/replicas", "sharing/sharing"]
-  .map((name) => `tests/sim/${name}_test.ts`);
-const SIMULATION_SECONDS = 20;
+/** `deno task test` runs these files although they are long, and starts them early. */
+const EARLY_FILES: Readonly<Record<string, number>> = {
+  "tests/apps/cli/connect/lasting_test.ts": 50,
+  "tests/node/backups/continuous_test.ts": 40,
+  "tests/sim/new_seeds_test.ts": 40,
+  "tests/sim/replicas/replicas_test.ts": 20,
+  "tests/sim/sharing/sharing_test.ts": 20,
+};
 
 /** The test files in a folder, or the file itself. */
 export function testFilesUnder(path: string): string[] {
@@ -144,6 +148,6 @@ function canShare(file: string): boolean {
 }
 
 function secondsOf(file: string): number {
-  if (SIMULATIONS.includes(file)) return SIMULATION_SECONDS;
-  return LONG_FILES[file] ?? (needsBuild(file) ? END_TO_END_SECONDS : UNIT_SECONDS);
+  return LONG_FILES[file] ?? EARLY_FILES[file] ??
+    (needsBuild(file) ? END_TO_END_SECONDS : UNIT_SECONDS);
 }

@@ -16,9 +16,9 @@ export const limits = {
   valueBytesCeiling: 8 * MIB,
   /** Content type stored with a value. Longer: 400, effect none. */
   contentTypeBytesMax: 255,
-  /** Checks plus mutations in one command of format level 1. */
+  /** Checks plus mutations in one part of an import or a revert that a client writes. */
   operationsPerCommandMax: 128,
-  /** The same from format level 2 on. Deno KV needs this many. */
+  /** Checks plus mutations in one command. Deno KV needs this many. */
   operationsPerLargeCommandMax: 1_100,
   /**
    * Default for `limits.transaction_operations_max`: the compares of a transaction of etcd's API, and

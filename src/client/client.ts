@@ -191,7 +191,19 @@ export class KevaClient extends Administration {
     });
   }
 
-  async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<PutAnswer> {
+  put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<PutAnswer> {
+    return this.#put({ key, value }, options);
+  }
+
+  /** @internal Fails with `parameterUnknown` at a node that would not keep the key's type. */
+  putKeepingType(key: Bytes, value: Bytes, options: PutOptions): Promise<PutAnswer> {
+    return this.#put({ key, value, parameters: { keepType: "true" } }, options);
+  }
+
+  async #put(
+    { key, value, parameters }: { key: Bytes; value: Bytes; parameters?: Record<string, string> },
+    options: PutOptions,
+  ): Promise<PutAnswer> {
     options = checked(options, known.PUT);
     const { body, contentType: usualType } = bodyOf(value);
     const contentType = options.contentType ?? usualType;
@@ -206,6 +218,7 @@ export class KevaClient extends Administration {
       parameters: {
         ...ttlMs !== undefined && { ttl: seconds(ttlMs) },
         ...options.lease !== undefined && { lease: encodeURIComponent(options.lease) },
+        ...parameters,
       },
       body,
       options,

@@ -5,7 +5,7 @@
 
 import { bytesText } from "../base/mod.ts";
 
-/** The part of a node's status that the health rules read. */
+/** The part of a node's status or report that the health rules read. */
 export type HealthReport = {
   readonly role: string;
   readonly term: number;

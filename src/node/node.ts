@@ -317,6 +317,13 @@ export class Node implements Replica {
     return { cluster: node.clusterName, answeredBy: this.id, members: reports };
   }
 
+  appliedByMembers(): Promise<{ id: NodeId; applied: Index | undefined }[]> {
+    const { members, cluster } = this.#parts;
+    return Promise.all(members.list.members.map(async ({ id }) => {
+      return { id, applied: id === this.id ? this.applied : (await cluster.ask(id))?.applied };
+    }));
+  }
+
   /** An idle node notices a hanging disk only by a check, which therefore runs alongside. */
   async #statusOf(member: NodeId): Promise<NodeStatus | undefined> {
     const { cluster, collector } = this.#parts;

@@ -247,6 +247,12 @@ export class FakeReplica implements Replica {
     return Promise.resolve({ cluster: "keva", answeredBy: this.id, members: this.members });
   }
 
+  appliedByMembers(): ReturnType<Replica["appliedByMembers"]> {
+    return Promise.resolve(
+      this.members.map(({ id, status }) => ({ id, applied: status?.applied })),
+    );
+  }
+
   #apply(command: Command): Outcome {
     const adds = "mutations" in command &&
       command.mutations.some(({ kind }) => kind === "setRecord");

@@ -269,7 +269,7 @@ const roomRoute = jsonRoute({
   summary: "Whether a write could be undone",
   description:
     "`limitBytes` is the most that the node's history keeps, and `freeBytes` the unused " +
-    "part. They are absent if it has room for all data. `hasJobs` says that all nodes store Keva-Job. " +
+    "part. They are absent if it has room for all data. `hasJobs` is always true. " +
     "`quotas` says how much the data in and below the prefix may grow, if you may read and write it.",
   permission: "read",
   query: prefixParameters,

@@ -5,6 +5,7 @@
 
 import * as z from "zod";
 import { err, formatLeaseId, ok, type Result } from "../../base/mod.ts";
+import { isJsonType, kindOf } from "../../model/mod.ts";
 import type {
   Caller,
   Consistency,
@@ -66,6 +67,10 @@ const keepTypeHeader = {
     example: "true",
   },
 };
+const keepType = choice(
+  "With `true`, like Keva-Keep-Type. Nodes of 0.4.0 ignore the header, but refuse this.",
+  ["false", "true"],
+);
 const done = { done: z.literal("true"), revision: z.int().min(0) };
 const writeErrors = [
   ...[...KEY_ERRORS, ...IDEMPOTENCY_ERRORS, ...WRITE_ERRORS],
@@ -91,7 +96,7 @@ const put = {
   permission: "write",
   handle: putKey,
   key,
-  query: { timeout, ttl, lease, key64 },
+  query: { timeout, ttl, lease, key64, keepType },
   headers: { ...writeHeaders, ...expiresHeader, ...keepTypeHeader },
   body: { type: "application/octet-stream", schema: null, example: "hello" },
   responses: success(
@@ -181,9 +186,12 @@ async function putKey(
   if (!options.ok) return problemResponse(options.error);
   const lifetime = parseItemLifetime(request, parameters);
   if (!lifetime.ok) return problemResponse(lifetime.error);
+  const keeps = keepType.parse(parameters, "keepType", service);
+  if (!keeps.ok) return problemResponse(keeps.error);
   const contentType = request.header("content-type") ?? "";
   const { body: value, bodyRoomBytes: valueRoomBytes } = request;
-  const keepsType = namesType(request, contentType) ? undefined : "always" as const;
+  const isNamed = keeps.value === "false" && namesType(request, contentType);
+  const keepsType = isNamed ? undefined : "always" as const;
   const put = { key, value, valueRoomBytes, contentType, keepsType, ...lifetime.value };
   const answer = await service.put(caller, put, options.value);
   if (!answer.ok) return problemResponse(answer.error);
@@ -192,10 +200,11 @@ async function putKey(
   return written(answer.value, body, true);
 }
 
-/** Without the header, no type counts that curl or `fetch` sends by itself. */
+/** Without the header, no type counts that curl or `fetch` sends by itself, nor JSON that is none. */
 function namesType(request: Request, contentType: string): boolean {
   const keeps = request.header("keva-keep-type");
   if (keeps !== null) return keeps !== "true";
+  if (isJsonType(contentType)) return kindOf({ value: request.body, contentType }) !== undefined;
   return contentType !== "" && !contentType.startsWith("application/x-www-form-urlencoded") &&
     contentType !== "text/plain;charset=UTF-8";
 }

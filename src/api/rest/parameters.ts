@@ -192,8 +192,7 @@ export function parseTimeoutParameter(
 
 /**
  * The header `Keva-As-Of` says which state the caller of an administrative change has seen, so that
- * a late request cannot undo newer changes. It is not a query parameter, because older nodes refuse
- * unknown parameters.
+ * a late request cannot undo newer changes.
  */
 export const asOfHeader: HeaderParameters = {
   "Keva-As-Of": {
@@ -206,7 +205,7 @@ export const asOfHeader: HeaderParameters = {
   },
 };
 
-/** For changes of tokens, certificates and rules. Older nodes would refuse a query parameter. */
+/** For changes of tokens, certificates and rules. */
 export const changeHeaders = {
   ...asOfHeader,
   "Keva-Keep-Admin": {

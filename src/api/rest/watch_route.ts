@@ -63,7 +63,6 @@ export const watchRoute: Route = defineRoute({
   },
   headers: {
     "Last-Event-ID": textParameter("The id of the last event that was seen: go on behind it.", "1"),
-    // This is a header, because older nodes refuse a parameter that they do not know.
     "Keva-Transactions": textParameter(
       "With true, a progress event follows the last change of each transaction.",
       "true",

@@ -61,9 +61,9 @@ export async function waitUntilApplied(
 ): Promise<RecordChange> {
   const giveUpAt = clock.now() + limits.recordChangeWaitMs;
   while (true) {
-    const { members } = await replica.clusterStatus();
-    const behind = members.filter(({ status }) => (status?.applied ?? 0) < revision);
-    const canCatchUp = behind.some(({ reachable }) => reachable);
+    const members = await replica.appliedByMembers();
+    const behind = members.filter(({ applied = 0 }) => applied < revision);
+    const canCatchUp = behind.some(({ applied }) => applied !== undefined);
     if (!canCatchUp || clock.now() >= giveUpAt) {
       return { revision, pending: behind.map(({ id }) => id) };
     }

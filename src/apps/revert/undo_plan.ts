@@ -32,7 +32,7 @@ export async function planUndo(
   try {
     const room = await client.historyRoom(prefix && { prefix });
     const asJob = jobFrom(ports.random.bytes(4));
-    return { ...room, ...room.hasJobs && { asJob }, permissions: await client.permissions() };
+    return { ...room, asJob, permissions: await client.permissions() };
   } catch (error) {
     if (!(error instanceof KevaError) || error.status !== 403) throw error;
     return { permissions: await client.permissions() };

@@ -28,7 +28,7 @@ const SUCCEEDED = Number.MAX_SAFE_INTEGER;
 
 /**
  * The notice that tells a node that a restored cluster has replaced its own. It has the form of a
- * removal (an empty registry), so that nodes of format level 2 understand it too.
+ * removal: an empty registry.
  */
 export function clusterReplacedNotice({ origin }: PredecessorCluster): MemberRegistry {
   return { origin, revision: SUCCEEDED, entries: [] };

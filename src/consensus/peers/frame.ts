@@ -30,10 +30,7 @@ const FRAME_HEADER_BYTES = 9;
  */
 export const PING = 4;
 export const PONG = 5;
-/**
- * The body of the extra pongs with which a receiver reports that a long frame is still arriving.
- * Older versions treat them as ordinary pongs.
- */
+/** The body of the extra pongs with which a receiver reports that a long frame is still arriving. */
 export const PROGRESS_BODY = Uint8Array.of(1);
 /**
  * The kind of the empty frame that says: the sender continues on a new connection, which it has

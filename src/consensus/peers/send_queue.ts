@@ -155,11 +155,25 @@ function newQueue(): BoundedQueue<FramedMessage> {
   return new BoundedQueue<FramedMessage>(bounds, messageBytes);
 }
 
-/** Whether a message may skip the queue of bulk data. Appends may not: their order matters. */
-function isUrgent(message: FramedMessage): boolean {
-  const { kind } = message;
-  if (kind === "raft") return message.message.kind !== "append";
+/** The kinds that may skip the queue of bulk data. */
+const IS_URGENT: Readonly<Record<Exclude<FramedMessage["kind"], "raft">, boolean>> = {
   // A peer must compare log histories before it acts on later votes and heartbeats.
-  if (kind === "history") return true;
-  return kind === "snapshotAck" || kind === "statusRequest" || kind === "statusReply";
+  history: true,
+  snapshotAck: true,
+  statusRequest: true,
+  statusReply: true,
+  notice: true,
+  historyPart: true,
+  forward: false,
+  forwardReply: false,
+  snapshotChunk: false,
+  digest: false,
+  stateRequest: false,
+  valueRequest: false,
+  valueReply: false,
+};
+
+/** Of Raft's messages, only appends wait, because their order matters. */
+function isUrgent(message: FramedMessage): boolean {
+  return message.kind === "raft" ? message.message.kind !== "append" : IS_URGENT[message.kind];
 }

@@ -1,7 +1,7 @@
 /** Rules about members that are up, and about the number of voters. */
 
 import { shellWord } from "../../base/mod.ts";
-import { incomingSnapshotText } from "../mod.ts";
+import { hasFeature, incomingSnapshotText } from "../mod.ts";
 import { hasExpiredCertificate } from "./resources.ts";
 import { durationText, faultToleranceText } from "./text.ts";
 import { thresholds } from "./thresholds.ts";
@@ -19,7 +19,7 @@ export function memberFindings(cluster: ClusterHealthView): Finding[] {
         drained(member),
         dataReplaced(member),
         fileDamaged(member),
-        ...seeds(member),
+        ...seeds(member, cluster),
       ].flatMap((found) => found === undefined ? [] : [{ ...found, nodes: [member.id] }])
     ),
   ];
@@ -221,7 +221,10 @@ function fileDamaged({ id, status }: Member): Found | undefined {
   };
 }
 
-function seeds({ id, status }: Member): Found[] {
+function seeds({ id, status }: Member, { members }: ClusterHealthView): Found[] {
+  // A node of 0.4.0 also reports the seeds of members that are down, as each is during an upgrade.
+  const isOld = status && !hasFeature({ level: status.levelMax }, "typedMessages");
+  if (isOld && members.some(({ status }) => status === undefined)) return [];
   return (status?.seedProblems ?? []).map((problem) => ({
     kind: "seed",
     severity: "warning",

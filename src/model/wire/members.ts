@@ -8,7 +8,7 @@ export type ListedMember = {
   readonly role: MemberRole;
   readonly peerAddress: string;
   readonly clientAddress: string;
-  /** The version of Keva that the member runs. Empty while the cluster has format level 1. */
+  /** The version of Keva that the member runs. Empty if it has never run. */
   readonly version: string;
 };
 

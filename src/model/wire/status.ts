@@ -298,7 +298,7 @@ export type BackupStatus = {
   readonly problem?: string;
   /** A hash of the public keys for which this node encrypts its backups, if it does. */
   readonly keysId?: string;
-  /** Set if `backup.continuous` is off on this node, although the format level allows it. */
+  /** Set if `backup.continuous` is off on this node. */
   readonly isFullOnly?: true;
   /** Only the leader reports this, once there is a full backup. */
   readonly continuous?: ContinuousBackupStatus;
@@ -344,7 +344,7 @@ export type HistoryRoom = {
   readonly diskBytes: number;
   /** The longest value that the node accepts. */
   readonly valueBytesMax: number;
-  /** Whether all running nodes store the job of a write. */
+  /** Always true. Without it, the commands of 0.4.0 would mark no writes for their undo. */
   readonly hasJobs: boolean;
   /**
    * The most that the history keeps, and how much of that is unused. Both are 0 on a nearly full

@@ -69,7 +69,7 @@ export class BackupMaker {
 
   /**
    * Called when the leader asks whether this node can see the backup file at `path`. The answer
-   * goes into this node's status. There is no answer unless the file is the last full backup, and
+   * goes into this node's report. There is no answer unless the file is the last full backup, and
    * was made by this node or the leader.
    */
   async lookFor(path: string | undefined): Promise<void> {

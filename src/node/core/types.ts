@@ -197,6 +197,8 @@ export interface Replica {
    * as unreachable.
    */
   clusterStatus(): Promise<ClusterStatus>;
+  /** How far each member has applied the log. `applied` is undefined if it does not answer in time. */
+  appliedByMembers(): Promise<readonly { id: string; applied: number | undefined }[]>;
 }
 
 export type MemberChangeOptions = {

@@ -2,11 +2,11 @@
  * What autopilots ask and answer each other, in calls (`peers/call.ts`) on a port of their own.
  *
  * ```
- * look        kind u8 (1); to a replica that supports level 4: 1 u8, which asks for the history
+ * look        kind u8 (1), 1 u8, without which a replica of 0.4.0 sends no history
  * claim       kind u8 (2), claim, initial members: count u8, each a text
  * apply       kind u8 (3), name, revision u64
  * report      kind u8 (4), name, process, holds u8, leader u8, flag u8, registry if the flag is 1;
- *             if it was asked for and the node runs: history
+ *             if the node runs: history
  * promise     kind u8 (5)
  * invitation  kind u8 (6), text as bytes
  * refusal     kind u8 (7), reason

@@ -130,14 +130,7 @@ export async function createSegment(
   { walPath, sequence, previous, head }: CreateSegmentOptions,
 ): Promise<NewSegment> {
   const path = `${walPath}/${segmentName(sequence)}`;
-  writeSegmentHead(frame.begin(), head);
-  const sealed = frame.seal({
-    kind: "segment",
-    sequence,
-    previous,
-    offset: 0,
-    seed: HEAD_CHECKSUM_SEED,
-  });
+  const sealed = sealSegmentHead(frame, { sequence, previous, head });
   await writeDurably(disk, path, sealed.bytes);
   const file = disk.open(path, "write");
   const sizeBytes = sealed.bytes.length;
@@ -174,4 +167,12 @@ export async function writeAndClose(file: DiskFile, bytes: Uint8Array): Promise<
   } finally {
     file.close();
   }
+}
+
+export function sealSegmentHead(
+  frame: FrameWriter,
+  { sequence, previous, head }: Omit<CreateSegmentOptions, "walPath">,
+): ReturnType<FrameWriter["seal"]> {
+  writeSegmentHead(frame.begin(), head);
+  return frame.seal({ kind: "segment", sequence, previous, offset: 0, seed: HEAD_CHECKSUM_SEED });
 }

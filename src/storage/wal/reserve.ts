@@ -8,11 +8,10 @@ import { type Disk, DiskError, limits } from "../../base/mod.ts";
 import type { FrameWriter } from "../format/frame.ts";
 import {
   type CreateSegmentOptions,
-  HEAD_CHECKSUM_SEED,
   type NewSegment,
+  sealSegmentHead,
   segmentName,
   writeAndClose,
-  writeSegmentHead,
 } from "../format/segment.ts";
 
 export function spaceReservePath(walPath: string): string {
@@ -48,14 +47,7 @@ export async function createSegmentFromReserve(
   frame: FrameWriter,
   { walPath, sequence, previous, head }: CreateSegmentOptions,
 ): Promise<NewSegment> {
-  writeSegmentHead(frame.begin(), head);
-  const sealed = frame.seal({
-    kind: "segment",
-    sequence,
-    previous,
-    offset: 0,
-    seed: HEAD_CHECKSUM_SEED,
-  });
+  const sealed = sealSegmentHead(frame, { sequence, previous, head });
   await writeAndClose(disk.open(spaceReservePath(walPath), "write"), sealed.bytes);
   const path = `${walPath}/${segmentName(sequence)}`;
   disk.rename(spaceReservePath(walPath), path);

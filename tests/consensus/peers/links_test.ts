@@ -38,7 +38,8 @@ Deno.test("Links let urgent messages overtake long ones, and keep the order of e
   const commands = [new Uint8Array(2 ** 20)];
   for (const id of [1, 2, 3]) n1.links.send("n2", { kind: "forward", id, deadlineMs: 1, commands });
   await world.clock.advance(10);
-  for (const id of [4, 5]) n1.links.send("n2", note(id));
+  n1.links.send("n2", note(4));
+  n1.links.send("n2", { kind: "reportRequest", id: 5 });
   await world.clock.until(() => n2.heard.length === 5);
   assert.deepEqual(n2.heard.map(({ message }) => "id" in message && message.id), [1, 4, 5, 2, 3]);
 });

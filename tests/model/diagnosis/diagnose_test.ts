@@ -420,6 +420,18 @@ Deno.test("diagnose: credentials that end, unless they were replaced or revoked"
   }
 });
 
+Deno.test("diagnose: the seeds of a node of 0.4.0 are judged only while all members are up", () => {
+  const hasFinding = (levelMax: number, isUp: boolean) => {
+    const n1 = { levelMax, seedProblems: ["seed n3: no other member answers"] };
+    return found(clusterOf({ n1, ...!isUp && { n3: null } })).includes("seed");
+  };
+  assert.deepEqual([hasFinding(4, false), hasFinding(4, true), hasFinding(5, false)], [
+    false,
+    true,
+    true,
+  ]);
+});
+
 Deno.test("diagnose: a lost value makes keva status fail, unlike one that is being repaired", () => {
   const problemsWith = (more: object) => {
     const damage = { found: 1, unrepaired: 1, reason: "f", agoMs: 0, ...more };

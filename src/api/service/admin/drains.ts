@@ -88,7 +88,7 @@ function relayError(failure: RelayFailure, self: string, node: string): ServiceE
     case "unsupported":
       return refusal(
         "nodeElsewhere",
-        `This is ${self}, and ${node} is still starting or too old for a forwarded request.`,
+        `This is ${self}, and ${node} is still starting, or does not know this request.`,
       );
     case "unanswered":
       return {

@@ -1,8 +1,6 @@
 /**
  * The keys that a revoked token could write, kept while it owns leases. Its rules end with it, so
  * nothing else would tell the token that replaces it from a stranger.
- *
- * Nodes of 0.3.0 store these records like any setting, and do not read them.
  */
 
 import { EMPTY, limits } from "../../../base/mod.ts";

@@ -240,7 +240,7 @@ const tooLarge = (keysMax: number) =>
 const DROPS_SOURCE = refusal(
   "stepFailed",
   "This part would push the values for the later ones out of the history; " +
-    'go on with "keva revert" of 0.4.0 or later, which copies them first.',
+    'go on with "keva revert", which copies them first.',
 );
 
 const TOO_SLOW = refusal("timeout", "The keys could not be compared in time; allow more time.");

@@ -16,6 +16,7 @@ import {
   parseSeconds,
   timeoutOption,
 } from "../io/options.ts";
+import { putKeepingType } from "../io/typed_put.ts";
 import { mayBeEmpty } from "../io/unset_values.ts";
 import { withCompletionKind } from "../io/value_kind.ts";
 
@@ -72,12 +73,14 @@ export function putCommand(context: Context) {
         jsonFault(typeof value === "string" ? value : new TextDecoder().decode(value));
       if (fault) throw usageError(`the value is not the JSON that its type says: ${fault.text}`);
       const client = await connect(context, options);
-      const { revision } = await client.put(key, value, {
-        contentType,
+      const settings = {
         ...options.ttl !== undefined && { ttlMs: options.ttl * 1000 },
         ...options.lease !== undefined && { lease: options.lease },
         ...clientWriteOptions(options),
-      });
+      };
+      const { revision } = contentType === undefined
+        ? await putKeepingType(client, { key, value }, settings)
+        : await client.put(key, value, { ...settings, contentType });
       const line = options.json ? JSON.stringify({ revision }) : `stored at revision ${revision}`;
       context.stdout.write(`${line}\n`);
     });

@@ -31,7 +31,7 @@ export type KeyGroup = { count: number; readonly rows: { key: Uint8Array; note: 
 export type RevertPlan = {
   /** Its moments are revisions, so that the revert undoes only what the preview has shown. */
   readonly request: Pick<RevertForm, "conflicts" | "leased" | "job"> & {
-    readonly asJob: string | undefined;
+    readonly asJob: string;
     readonly prefix: Uint8Array;
     readonly since: number;
     readonly until: number;
@@ -54,8 +54,7 @@ export async function readRevertPlan(
   if (!from.ok) return `"${form.from}" ${from.error}.`;
   const since = await client.revision({ at: to.value, signal, timeoutMs: TIMEOUT_MS });
   const until = await client.revision({ at: from.value, signal, timeoutMs: TIMEOUT_MS });
-  const room = await client.historyRoom({ signal });
-  const asJob = room.hasJobs ? jobFrom(crypto.getRandomValues(new Uint8Array(4))) : undefined;
+  const asJob = jobFrom(crypto.getRandomValues(new Uint8Array(4)));
   const request = {
     ...form.job && { job: form.job },
     asJob,

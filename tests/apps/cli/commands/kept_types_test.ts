@@ -139,6 +139,13 @@ test("naming a type changes it, and any other type is kept", async (t) => {
   assert.equal(await typeOf("a"), "application/yaml");
 });
 
+test("curl --json with a typo breaks no typed value", async (t) => {
+  const put = overHttp({ "content-type": "application/json" });
+  await t.client.putJson("a", 5);
+  const results = [await put(t, "a", "7O"), await put(t, "new", "7O"), await put(t, "a", "true")];
+  assert.deepEqual([results, await t.stored()], [[false, true, true], { a: "true", new: "7O" }]);
+});
+
 test("a dry run of items fails for an item that the node would refuse", async (t) => {
   await t.client.putJson("a", true);
   for (

@@ -269,10 +269,9 @@ Deno.test("a revert in parts does not begin if a later change is in its way", ()
 Deno.test("without a job, the undo of an import says so if others have written meanwhile", () =>
   withKeva(async (keva, client) => {
     const stdin = '{"key":"a","value":"1"}\n{"key":"b","value":"1"}\n';
-    const room = { ...await client.historyRoom(), hasJobs: false };
     const intercept = (url: string) =>
       url.includes("/room")
-        ? Response.json(room)
+        ? Response.json({}, { status: 403 })
         : url.includes("/key/b")
         ? client.put("other", "1").then(() => undefined)
         : undefined;
