@@ -132,7 +132,7 @@ export interface Replica {
    * adjustment in milliseconds. A string error tells the operator why that is not possible now. A
    * `Failure` means that writing the adjustment failed.
    *
-   * The caller must ensure that the state is up to date, and that the format level is at least 4.
+   * The caller must ensure that the state is up to date.
    */
   correctTime(deadlineAt: number): Promise<Result<number, string | Failure>>;
   /** The highest format level that each member supports, or null for an unreachable member. */

@@ -26,9 +26,8 @@
  * Steps 1 to 4 have independent thresholds, so they may begin in another order. A client whose
  * write is refused in step 2, 5 or 6 gets the error `diskFull`.
  *
- * Each step ends by itself when there is room again. Below the format level of checkpoints there is
- * no reserve, because a snapshot needs room for all values, so only steps 1 and 6 apply. A node
- * that stores less than `STORED_BYTES_MIN` is never tight or low.
+ * Each step ends by itself when there is room again. A node that stores less than
+ * `STORED_BYTES_MIN` is never tight or low.
  */
 
 const MIB = 1024 * 1024;

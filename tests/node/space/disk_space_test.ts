@@ -82,8 +82,8 @@ for (const nodes of [1, 3]) {
     const cluster = await started(nodes);
     const count = await fill(cluster);
     assert.ok(count * VALUE.length > 0.7 * DISK_BYTES, `only ${count} values fit`);
-    const { diskFull, acceptsDeletes } = cluster.node(await cluster.leader()).status();
-    assert.deepEqual([diskFull, acceptsDeletes], [true, true]);
+    const low = cluster.ids.map((id) => cluster.node(id).status()).filter((one) => one.diskFull);
+    assert.ok(low.length > nodes / 2 && low.every((one) => one.acceptsDeletes));
     for (let at = 0; at < count; at += 4) await remove(cluster, `key ${at}`);
     await untilRoom(cluster);
     const again = await fill(cluster, "again");
@@ -266,16 +266,27 @@ Deno.test("a program that is still filling the disk does not get the whole spare
   await untilRoom(cluster);
 });
 
-Deno.test("a follower with slow checkpoints keeps its reserve while the others go on", async () => {
+/** The others get larger disks, so that they neither hand over the leadership nor drop their logs. */
+async function oneFullFollower(): Promise<{ cluster: SimCluster; count: number; slow: string }> {
   const cluster = await started(3);
+  const count = await fill(cluster);
+  await cluster.converged();
   const slow = await cluster.follower();
+  for (const id of cluster.ids) {
+    if (id !== slow) cluster.disk(id).faults.capacityBytes = 8 * DISK_BYTES;
+  }
+  await cluster.clock.advance(2_000);
+  return { cluster, count, slow };
+}
+
+Deno.test("a follower with slow checkpoints keeps its reserve while the others go on", async () => {
+  const { cluster, count, slow } = await oneFullFollower();
   const disk = cluster.disk(slow);
   const syncDirectory = disk.syncDirectory.bind(disk);
   disk.syncDirectory = async (path) => {
     if (path.endsWith("snapshots")) await sleep(cluster.clock, 1_500);
     await syncDirectory(path);
   };
-  const count = await fill(cluster);
   for (let at = 0; at < count; at += 2) await remove(cluster, `key ${at}`);
   // The others have room again while the slow node is still cleaning its files.
   for (let at = 0; at < count / 4;) {
@@ -288,10 +299,7 @@ Deno.test("a follower with slow checkpoints keeps its reserve while the others g
 
 for (const isKilled of [false, true]) {
   Deno.test(`a follower that has spent its reserve frees the space of earlier deletes; killed: ${isKilled}`, async () => {
-    const cluster = await started(3);
-    const slow = await cluster.follower();
-    const count = await fill(cluster);
-    await cluster.converged();
+    const { cluster, count, slow } = await oneFullFollower();
     const { cleaner, replacedValues } = cluster.node(slow).parts;
     const { tick } = cleaner;
     cleaner.tick = () => {};
@@ -301,8 +309,9 @@ for (const isKilled of [false, true]) {
       if ((await cluster.put("n1", `again ${added}`, VALUE)).ok) added++;
       await cluster.clock.advance(300);
     };
-    while (added < count / 3) await add();
-    assert.ok(cluster.logged.get(slow)!.some((line) => line.startsWith("disk full")));
+    const isFull = () => cluster.logged.get(slow)!.some((line) => line.startsWith("disk full"));
+    while (added < count / 3 || !isFull()) await add();
+    assert.ok(added < count / 2, "the data still fits");
     cleaner.tick = tick;
     if (isKilled) {
       await cluster.clock.until(() => replacedValues.isIncomplete && cleaner.cleanedFiles > 0);
@@ -567,6 +576,7 @@ Deno.test("a node joins with room for only one copy of the data", async () => {
   const cluster = await started(1, { snapshotBytes: 2 * MIB });
   await store(cluster, 72);
   await cluster.clock.until(() => cluster.node("n1").consensus.first > 1);
+  cluster.quotaBytes.set("n2", 2 * DISK_BYTES);
   await cluster.grow("n2", "n1");
   assert.equal(cluster.node("n2").metrics().snapshots.received, 1);
   assert.ok(!cluster.logged.get("n2")!.some((line) => line.startsWith("disk full")));
