@@ -3,8 +3,8 @@
  *
  * Nodes exchange only committed registries (invariant M1). After a linearizable read, this node has
  * applied every registry that its cluster committed before. If the received one is still newer, it
- * was committed in another log. Unlike `integrity/forks.ts`, this check needs no term ids, which
- * logs from before format level 4 lack.
+ * was committed in another log. Unlike `integrity/forks.ts`, this check needs no term ids, of
+ * which nodes compare only the latest.
  */
 
 import { limits, listText } from "../../base/mod.ts";

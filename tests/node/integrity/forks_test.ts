@@ -301,5 +301,23 @@ Deno.test("forks: a majority that is put back to before its conversion is notice
   await write(cluster, "later", 20);
   await cluster.start("n3");
   await cluster.clock.until(() => cluster.halted.size > 0);
-  assert.deepEqual([...cluster.halted.keys()], ["n3"]);
+  await cluster.clock.advance(10_000);
+  // n3 has seen the others start since their copies were made.
+  assert.deepEqual([...cluster.halted.keys()].sort(), OLDER);
+  assert.deepEqual([cluster.peek("n3", "lost0"), cluster.peek("n3", "later0")], ["x", undefined]);
+});
+
+Deno.test("forks: a former sole voter notices by the member registry, if neither terms nor entries tell", async () => {
+  const cluster = await SimCluster.started({ nodes: 1 });
+  await cluster.clock.advance(1_000);
+  const old = copies(cluster, ["n1"]);
+  for (const id of ["n2", "n3"]) await cluster.grow(id, "n1");
+  await restore(cluster, old);
+  for (const id of cluster.running) cluster.node(id).parts.forks.received = () => false;
+  cluster.node("n1").inbox.onMessage = () => {};
+  await cluster.clock.until(() => cluster.halted.size > 0);
+  await cluster.clock.advance(10_000);
+  assert.deepEqual([...cluster.halted.keys()], ["n1"]);
+  assert.match(cluster.halted.get("n1") ?? "", /has gone on with n2 and n3/);
+  assert.ok((await cluster.put("n2", "key", "x", 20_000)).ok);
 });

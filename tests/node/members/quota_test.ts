@@ -142,7 +142,7 @@ Deno.test("a node that is too small cannot join, but one like the members can", 
   const refused = await cluster.wait(cluster.join("n2", invitation));
   assert.match(
     refused.ok ? "" : refused.error.reason,
-    /^n2 has room for 5 KiB of data, but the cluster has 9.77 KiB; give it more memory/,
+    /^n2 has room for 5 KiB of data, but the cluster has 9.77 KiB; give it a larger disk/,
   );
   cluster.quotaBytes.set("n2", 7_900);
   valueOf(await cluster.wait(cluster.join("n2", invitation)));
