@@ -253,7 +253,7 @@ Deno.test("doctor: a short certificate, few files, no backup and two voters", as
   });
 });
 
-const { commit } = RELEASES[1];
+const { commit } = RELEASES[4];
 
 clusterTest("doctor: an upgrade that is not finished", { needs: releaseNeeds(commit) }, async (
   { cluster },

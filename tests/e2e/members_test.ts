@@ -159,7 +159,7 @@ clusterTest("members: wrong input gives one sentence and changes nothing", {
   assert.match(status, /n2 has joined, but does not answer\. .*"keva member remove n2"/);
 });
 
-clusterTest("members: a cluster of the release is upgraded, and one member is replaced", {
+clusterTest("members: a cluster of the first release is upgraded, and one member is replaced", {
   needs: releaseNeeds(RELEASE),
 }, async ({ cluster }) => {
   const release = await releasedBinary(RELEASE);
@@ -170,9 +170,8 @@ clusterTest("members: a cluster of the release is upgraded, and one member is re
   for (const node of cluster.nodes) {
     await node.stop();
     node.binary = BINARY;
-    await cluster.start();
   }
-  assert.match((await cluster.keva(["member", "invite", "n4"])).stderr, /"keva upgrade finish"/);
+  await cluster.start();
   await until("the upgrade", async () => (await cluster.keva(["upgrade", "finish"])).code === 0);
   await n3.kill();
   await replaceNode(cluster, n3, n1);

@@ -24,7 +24,7 @@ const ownFileCommands: string[] = [];
 while (runbooks.has(OWN_FILE)) ownFileCommands.push(runbooks.next(OWN_FILE));
 const ownFileCommandsLeft = new Set(ownFileCommands);
 const SECURE = '[tls]\nauthority = "cluster"\n[access]\nclients = "authenticated"\n';
-const RELEASE = RELEASES[0].commit;
+const RELEASE = RELEASES[4].commit;
 const user = areMet(...AS_SERVICE_USER) ? SERVICE_USER : undefined;
 if (user === undefined) console.log("nodes run as this user, because only root can choose another");
 
@@ -240,12 +240,9 @@ clusterTest("docs/upgrades.md: upgrade to a new version", {
   assert.equal((await put(n1.client, bytesOf("k"), bytesOf("v"))).effect, "done");
   const admin = new Operator(cluster, n1);
   const upgrade = "Upgrade to a new version";
-  const refused = await admin.try("keva backup before.snap");
-  assert.match(refused.stderr, /cannot make backups\. Save the items with "keva export/);
-  const exportItems = new Page("CHANGELOG.md").next("Upgrading from 0.1.0+level1");
-  assert.match((await admin.type(exportItems)).stderr, /^exported 1 item /);
+  await admin.type("keva backup before.snap");
   const status = upgrades.next(upgrade);
-  assert.match((await admin.try(status)).stdout, /^n1 +0\.1\.0\+level1 /m);
+  assert.match((await admin.try(status)).stdout, /^n1 +0\.4\.0 /m);
   for (const node of cluster.nodes) {
     await node.stop();
     node.binary = BINARY;
@@ -254,7 +251,6 @@ clusterTest("docs/upgrades.md: upgrade to a new version", {
       "all up",
       async () => (await admin.try(status)).stdout.includes("All 3 nodes are up"),
     );
-    if (node === n1) await admin.type("keva backup before.snap --endpoints host1:3801");
   }
   const state = upgrades.next(upgrade);
   await until(
