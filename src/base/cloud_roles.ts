@@ -3,6 +3,8 @@
 export type RoleRequest = {
   /** Whether the metadata service of the machine may be asked. */
   readonly usesInstanceRole: boolean;
+  /** Whether a profile names the role. Then no other role may take its place. */
+  readonly isOfProfile: boolean;
   /** Set if the store has refused the last keys. */
   readonly isRefused: boolean;
   /** With `web`, this says how to reach the token service. */

@@ -72,11 +72,15 @@ for (const { commit, level } of RELEASES.slice(0, -1)) {
       const [items, ledger] = [new ManyItems(256 * DATA_MIB), new Ledger()];
       await items.write(await cluster.leader());
       if (level < LEVELS.min) {
+        // The first release serves before that, and a node of an unfinished cluster has other advice.
+        const isBound = () => nodes.some(({ running }) => running.text.includes("members bound"));
+        await until("the end of the bootstrap", isBound);
+        await cluster.settled();
         await n1.stop();
         startWith(BINARY, n1);
         await until(
           "the advice",
-          () => /n\d is too old .* stop all nodes.* former version/.test(n1.running.text),
+          () => /old format, so stop all nodes.* former version/.test(n1.running.text),
         );
         await n1.stop();
         startWith(release, n1);
@@ -279,5 +283,19 @@ clusterTest(
     await app.addPolicy("p, app, *, admin");
     assert.match(await keva("policy", "remove", rule), /exit 0$/);
     await assert.rejects(app.get("n/count"), { code: "forbidden" });
+  },
+);
+
+clusterTest(
+  `put and edit keep types at a node of ${LAST}`,
+  { nodes: 1, needs: releaseNeeds(LAST) },
+  async ({ cluster }) => {
+    cluster.node("n1").binary = await releasedBinary(LAST);
+    await cluster.start();
+    const script = `"$0" put a 1 --content-type application/json && "$0" put a 2 &&
+      EDITOR="sed -i s/2/3/" "$0" edit a && ! "$0" put a 4O && "$0" export --all --format json`;
+    const env = { KEVA_ENDPOINTS: cluster.endpoints, XDG_STATE_HOME: cluster.directory };
+    const said = await printed("sh", { args: ["-c", script, BINARY], cwd: cluster.directory, env });
+    assert.match(said, /"a": 3\n/);
   },
 );

@@ -188,7 +188,7 @@ async function putKey(
   if (!lifetime.ok) return problemResponse(lifetime.error);
   const keeps = keepType.parse(parameters, "keepType", service);
   if (!keeps.ok) return problemResponse(keeps.error);
-  const contentType = request.header("content-type") ?? "";
+  const contentType = contentTypeOf(request);
   const { body: value, bodyRoomBytes: valueRoomBytes } = request;
   const isNamed = keeps.value === "false" && namesType(request, contentType);
   const keepsType = isNamed ? undefined : "always" as const;
@@ -200,11 +200,17 @@ async function putKey(
   return written(answer.value, body, true);
 }
 
-/** Without the header, no type counts that curl or `fetch` sends by itself, nor JSON that is none. */
+/** Many programs call every body JSON. Under that type, a typo would break exports and readers. */
+function contentTypeOf(request: Request): string {
+  const contentType = request.header("content-type") ?? "";
+  if (!isJsonType(contentType) || request.header("keva-keep-type") !== null) return contentType;
+  return kindOf({ value: request.body, contentType }) === undefined ? "" : contentType;
+}
+
+/** Without the header, no type counts that curl or `fetch` sends by itself. */
 function namesType(request: Request, contentType: string): boolean {
   const keeps = request.header("keva-keep-type");
   if (keeps !== null) return keeps !== "true";
-  if (isJsonType(contentType)) return kindOf({ value: request.body, contentType }) !== undefined;
   return contentType !== "" && !contentType.startsWith("application/x-www-form-urlencoded") &&
     contentType !== "text/plain;charset=UTF-8";
 }

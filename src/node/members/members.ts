@@ -148,7 +148,7 @@ export class Members {
 
   /** Why this node cannot take part in the cluster, apart from an unfinished bootstrap. */
   get #obstacle(): string | null {
-    const { raft, links, registry, forks, self } = this.#parts;
+    const { raft, links, level, registry, forks, self } = this.#parts;
     if (this.#parts.serving.has("secondCluster")) return secondClusterText(self);
     if (forks.problem !== null) return forks.problem;
     if (isAwaitingReadmission(registry.newest)) {
@@ -157,14 +157,15 @@ export class Members {
         `; all need the same backup and --after-revision, and if keys have changed since the backup, ` +
         `${self} needs an empty data directory and a new invitation`;
     }
+    if (raft.leader !== null) return null;
     const refusals = [...links.refusals].map(([peer, { reason }]) => `${peer}: ${reason}`);
-    if (raft.leader === null && refusals.length > 0) {
-      const isOldData = this.#parts.level.stored < this.#parts.level.min && !raft.isBootstrapping;
-      return `other nodes refuse ${self} (${refusals.join("; ")})${
-        isOldData ? OLD_DATA_ADVICE : ""
-      }`;
-    }
-    return null;
+    const refused = refusals.length === 0
+      ? null
+      : `other nodes refuse ${self} (${refusals.join("; ")})`;
+    // Nodes of 0.1.0 give no reason, because they cannot read the greeting.
+    const isOldData = level.stored < level.min && raft.status.last.index > 0;
+    if (!isOldData || raft.isBootstrapping) return refused;
+    return `${refused ?? `${self} finds no majority with this version`}${OLD_DATA_ADVICE}`;
   }
 
   get seedProblems(): string[] {

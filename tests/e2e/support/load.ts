@@ -88,7 +88,8 @@ export class Load {
     const { nodes, random, ledger } = this.#options;
     const number = this.#count++;
     const here = nodes.filter((node) => !this.#left.has(node));
-    const node = here[number % here.length] as Node;
+    const node = here[number % here.length];
+    if (node === undefined) return;
     const value = random.bytes(random.between(0, VALUE_BYTES_MAX));
     const register = number % 5 === 0 ? this.#freeRegister() : undefined;
     const key = register === undefined

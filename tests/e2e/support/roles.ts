@@ -127,6 +127,15 @@ const CASES: [variables: Record<string, string>, calls: string, says?: RegExp][]
   ],
   [{ AWS_CONTAINER_CREDENTIALS_FULL_URI: `${url}/revoked` }, "revoked"],
   [{ AWS_PROFILE: "orphan" }, "", /cannot get credentials for the profile orphan/],
+  [
+    {
+      AWS_PROFILE: "orphan",
+      AWS_CONTAINER_CREDENTIALS_FULL_URI: `${url}/agent`,
+      AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE: "token",
+    },
+    "agent",
+    /for the profile orphan .*the profile is incomplete/,
+  ],
   [{ AWS_PROFILE: "assumed" }, "AssumeRole"],
   [{ AWS_PROFILE: "person" }, "federation"],
   [{}, "", /no credentials/],

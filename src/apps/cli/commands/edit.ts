@@ -23,6 +23,7 @@ import { connectionWords } from "../io/connection_flags.ts";
 import { isBlank } from "../io/input.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
+import { putKeepingType } from "../io/typed_put.ts";
 
 const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
@@ -87,7 +88,8 @@ export function editCommand(context: Context) {
         ].join(" ");
       try {
         const text = fromUtf8(value);
-        const { revision } = await client.put(key, text.ok ? text.value : value, putOptions(item));
+        const put = { client, key, value: text.ok ? text.value : value };
+        const { revision } = await putKeepingType(context, put, putOptions(item));
         draft.remove();
         context.stdout.write(`stored at revision ${revision}\n`);
       } catch (error) {

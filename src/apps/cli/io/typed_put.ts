@@ -1,6 +1,6 @@
 /** A put that keeps the type of its key, also during an upgrade. It goes with the feature `keptTypes`. */
 
-import { CommandError, utf8 } from "../../../base/mod.ts";
+import { utf8 } from "../../../base/mod.ts";
 import {
   type KevaClient,
   KevaError,
@@ -8,21 +8,42 @@ import {
   type PutOptions,
 } from "../../../client/mod.ts";
 import { keptType, typeMismatchText } from "../../../model/mod.ts";
+import type { Context } from "../context.ts";
 
-type Put = { readonly key: Uint8Array; readonly value: string | Uint8Array };
+type Put = {
+  readonly client: KevaClient;
+  readonly key: Uint8Array;
+  readonly value: string | Uint8Array;
+};
 
-/** A node of 0.4.0 would make the value a string. So it gets the type that a new node would choose. */
+/**
+ * Like `client.put`. But a node of 0.4.0 would make a value without a type a string, so it is told
+ * the type that a new node would choose.
+ */
 export async function putKeepingType(
-  client: KevaClient,
-  { key, value }: Put,
-  options: PutOptions,
+  { ports }: Context,
+  put: Put,
+  given: PutOptions,
 ): Promise<PutAnswer> {
+  const { client, key, value } = put;
+  if (given.contentType !== undefined) return await client.put(key, value, given);
+  const options = { idempotencyKey: ports.random.bytes(16).toHex(), ...given };
   try {
     return await client.putKeepingType(key, value, options);
   } catch (error) {
-    const isOld = error instanceof KevaError && error.code === "parameterUnknown";
-    if (!isOld || error.effect !== "none") throw error;
+    if (!(error instanceof KevaError) || error.code !== "parameterUnknown") throw error;
+    // An attempt at another node may have succeeded. The idempotency key covers that, and a second
+    // failure must not hide it.
+    return await putAtOldNode(put, options).catch((second) => {
+      throw error.effect === "none" || second.effect === "unknown" ? second : error;
+    });
   }
+}
+
+async function putAtOldNode(
+  { client, key, value }: Put,
+  options: PutOptions,
+): Promise<PutAnswer> {
   const former = await client.get(key).catch((error) => {
     if (error instanceof KevaError && error.code === "forbidden") return null;
     throw error;
@@ -30,8 +51,9 @@ export async function putKeepingType(
   const bytes = typeof value === "string" ? utf8(value) : value;
   const type = former && keptType(former, { value: bytes, contentType: "" });
   if (type?.ok === false) {
-    const advice = "correct it, or change the type with --content-type";
-    throw new CommandError(`${typeMismatchText(key, type.error)}; ${advice}`);
+    const message = typeMismatchText(key, type.error);
+    const next = "Correct it, or change the type with --content-type.";
+    throw new KevaError({ code: "typeMismatch", effect: "none", message, next });
   }
   return await client.put(key, value, { ...options, contentType: type?.value || undefined });
 }

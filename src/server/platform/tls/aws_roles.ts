@@ -1,6 +1,6 @@
 /** Gets the keys of a role from AWS's default chain, which is loaded at its first use. */
 
-import type { FetchRoleKeys, RoleRequest } from "../../../base/mod.ts";
+import type { FetchRoleKeys, RoleKeys, RoleRequest } from "../../../base/mod.ts";
 
 type SdkRequest = {
   readonly method: string;
@@ -43,10 +43,18 @@ export function awsChain(variables: Readonly<Record<string, string>>): FetchRole
         requestHandler: { handle: (sent: SdkRequest) => send(sent, web) },
       },
     });
-    return await chain({ forceRefresh: request.isRefused }).catch((error) => {
+    const keys = await chain({ forceRefresh: request.isRefused }).catch((error) => {
       throw new Error(reasonOf(error));
     });
+    if (!request.isOfProfile || isOfProfile(keys)) return keys;
+    chain = undefined;
+    throw new Error("the profile is incomplete, or its source has no keys");
   };
+}
+
+/** If a profile is faulty, the chain goes on to the role of the container or the machine. */
+function isOfProfile(keys: RoleKeys & { readonly $source?: object }): boolean {
+  return Object.keys(keys.$source ?? {}).some((name) => name.startsWith("CREDENTIALS_PROFILE"));
 }
 
 /** The chain has no option for this, and a profile's `credential_source` ignores its switch. */

@@ -24,7 +24,7 @@ export type Credentials = {
 };
 
 type Found = {
-  get(request: Omit<RoleRequest, "usesInstanceRole">): Promise<Credentials>;
+  get(request: Omit<RoleRequest, "usesInstanceRole" | "isOfProfile">): Promise<Credentials>;
   /** The profile in the file of credentials, if that was read. It may have other values too. */
   readonly profile?: Profile | undefined;
 };
@@ -61,7 +61,8 @@ export async function credentialsOf(
   const shared = path === undefined ? path : await credentialsFile(sources, { path, isOptional });
   const stored = inFile(shared) ?? inFile(config);
   if (stored !== undefined) return fixed(stored, shared);
-  const role = expectedRole(sources, [shared, await configOf(sources)].filter((one) => !!one));
+  const profiles = [shared, await configOf(sources)].filter((one) => !!one);
+  const role = expectedRole(sources, profiles);
   if (role === undefined) {
     const isMeant = variables["AWS_PROFILE"] ?? named ?? shared?.values.size;
     refuse(shared !== undefined && isMeant ? lacksKeys(shared) : NONE);
@@ -73,6 +74,7 @@ export async function credentialsOf(
       const keys = await fetchRoleKeys({
         ...request,
         usesInstanceRole: !!settings.usesInstanceRole,
+        isOfProfile: profiles.some(namesRole),
       })
         .catch(({ message }) => {
           const failure = printableText(`cannot get credentials for ${role} (${message})`);
@@ -98,7 +100,7 @@ function expectedRole(
     refuse(`${CONTAINER_URL} must be the http:// address of an agent on this machine`);
   }
   for (const profile of profiles) {
-    if (ROLE_SETTINGS.some((name) => profile.values.has(name))) return placeOf(profile);
+    if (namesRole(profile)) return placeOf(profile);
     // Keva gives up the permission to start programs.
     if (profile.values.has("credential_process")) {
       refuse(
@@ -123,6 +125,10 @@ function expectedRole(
   refuse(
     "backup.instance_role is set, but AWS_EC2_METADATA_DISABLED forbids it: remove one of them",
   );
+}
+
+function namesRole({ values }: Profile): boolean {
+  return ROLE_SETTINGS.some((name) => values.has(name));
 }
 
 function fixed(credentials: Credentials, profile?: Profile): Found {

@@ -165,15 +165,23 @@ Deno.test("put is one request, which names a type only if the user does", async 
 });
 
 Deno.test("put keeps the type at a node of 0.4.0 too, or stores nothing", async () => {
-  const putAtOldNode = async (value: string) => {
+  const putAtOldNode = async (value: string, ...before: Step[]) => {
     const unknown = problem(400, { code: "parameterUnknown", effect: "none" });
     const headers = { "content-type": "application/json", "keva-revision": "1", etag: '"1"' };
-    const cluster = fakeCluster(unknown, new Response("8080", { headers }), done({ revision: 2 }));
+    const cluster = fakeCluster(
+      ...before,
+      unknown,
+      new Response("8080", { headers }),
+      done({ revision: 2 }),
+    );
     const { exit } = await keva(["put", "port", value], { cluster });
     assert.match(cluster.calls[0]?.url ?? "", /keepType=true/);
-    return [exit, cluster.calls[2]?.headers.get("content-type")];
+    const [first, last] = [cluster.calls[0]?.headers, cluster.calls[before.length + 2]?.headers];
+    if (last) assert.equal(last.get("idempotency-key"), first?.get("idempotency-key"));
+    return [exit, last?.get("content-type")];
   };
   assert.deepEqual(await putAtOldNode("9090"), [0, "application/json"]);
+  assert.deepEqual(await putAtOldNode("9090", "reset"), [0, "application/json"]);
   assert.deepEqual(await putAtOldNode("9O9O"), [1, undefined]);
 });
 

@@ -144,6 +144,7 @@ test("curl --json with a typo breaks no typed value", async (t) => {
   await t.client.putJson("a", 5);
   const results = [await put(t, "a", "7O"), await put(t, "new", "7O"), await put(t, "a", "true")];
   assert.deepEqual([results, await t.stored()], [[false, true, true], { a: "true", new: "7O" }]);
+  assert.equal((await t.keva("export --all --format json")).exit, 0);
 });
 
 test("a dry run of items fails for an item that the node would refuse", async (t) => {
