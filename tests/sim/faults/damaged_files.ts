@@ -27,6 +27,8 @@ export type DamagedFilesOptions = ActorOptions & {
 
 const REPAIR_MS = 60_000;
 const LOOK_MS = 1_000;
+/** A value file of this size is full after one entry, however short its value. */
+const TINY_FILE_BYTES = 100;
 export const HARMS = ["flip", "flip", "zero", "truncate", "extend", "remove"] as const;
 const SIDE_FILES = ["members", "peers"] as const;
 const hash = nativeHash();
@@ -107,7 +109,7 @@ export class DamagedFiles {
    */
   #backlogMs(id: string): number {
     const { cluster, swarm } = this.#options;
-    if (limits.valueFileBytesMax > swarm.valueBytesMax) return 0;
+    if (limits.valueFileBytesMax > Math.max(swarm.valueBytesMax, TINY_FILE_BYTES)) return 0;
     const node = cluster.node(id);
     return (node.applied - node.status().snapshotIndex) * 2 * swarm.syncMsMax;
   }

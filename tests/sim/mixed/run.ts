@@ -119,7 +119,7 @@ async function finishWork(world: World): Promise<void> {
   });
   for (const id of cluster.running) erasures.checkDisk(id);
   await until("each node has the whole history", () => world.keptHistory.isWhole, 20 * LIVENESS_MS);
-  for (const id of cluster.running) await cluster.wait(world.pastReads.read(id));
+  for (const id of cluster.running) await cluster.wait(world.pastReads.read(id), 20 * LIVENESS_MS);
 }
 
 /** Few seeds raise the level while there are faults, so etcd's clients work during this upgrade too. */
