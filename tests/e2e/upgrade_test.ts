@@ -72,15 +72,11 @@ for (const { commit, level } of RELEASES.slice(0, -1)) {
       const [items, ledger] = [new ManyItems(256 * DATA_MIB), new Ledger()];
       await items.write(await cluster.leader());
       if (level < LEVELS.min) {
-        // The first release serves before that, and a node of an unfinished cluster has other advice.
-        const isBound = () => nodes.some(({ running }) => running.text.includes("members bound"));
-        await until("the end of the bootstrap", isBound);
-        await cluster.settled();
         await n1.stop();
         startWith(BINARY, n1);
         await until(
           "the advice",
-          () => /old format, so stop all nodes.* former version/.test(n1.running.text),
+          () => /old format, .* stop all nodes.* former version/.test(n1.running.text),
         );
         await n1.stop();
         startWith(release, n1);

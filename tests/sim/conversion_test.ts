@@ -80,6 +80,7 @@ for (const level of OLD_LEVELS) {
       "noLeader",
       "none",
     ]);
+    assert.match(cluster.node(leader).status().trouble ?? "", /waits for a majority.*old format/);
     await cluster.stop(leader);
     assert.equal(cluster.disk(leader).read("data/identity", 4096)[5], level);
   });

@@ -71,6 +71,10 @@ const keepType = choice(
   "With `true`, like Keva-Keep-Type. Nodes of 0.4.0 ignore the header, but refuse this.",
   ["false", "true"],
 );
+const NOT_JSON = refusal(
+  "bodyInvalid",
+  "The body is not the JSON that its Content-Type says; correct it, or name another type.",
+);
 const done = { done: z.literal("true"), revision: z.int().min(0) };
 const writeErrors = [
   ...[...KEY_ERRORS, ...IDEMPOTENCY_ERRORS, ...WRITE_ERRORS],
@@ -103,7 +107,7 @@ const put = {
     "It is stored.",
     json(() => z.strictObject({ ...done, created: z.boolean() })),
   ),
-  errors: [...writeErrors, ...LEASE_ERRORS, "quotaExceeded", "typeMismatch"],
+  errors: [...writeErrors, ...LEASE_ERRORS, "quotaExceeded", "typeMismatch", "bodyInvalid"],
 } as const satisfies Omit<Route, "method" | "id">;
 
 export const keyRoutes: readonly Route[] = [
@@ -188,7 +192,8 @@ async function putKey(
   if (!lifetime.ok) return problemResponse(lifetime.error);
   const keeps = keepType.parse(parameters, "keepType", service);
   if (!keeps.ok) return problemResponse(keeps.error);
-  const contentType = contentTypeOf(request);
+  const contentType = request.header("content-type") ?? "";
+  if (isFalseJson(request, contentType)) return problemResponse(NOT_JSON);
   const { body: value, bodyRoomBytes: valueRoomBytes } = request;
   const isNamed = keeps.value === "false" && namesType(request, contentType);
   const keepsType = isNamed ? undefined : "always" as const;
@@ -200,11 +205,10 @@ async function putKey(
   return written(answer.value, body, true);
 }
 
-/** Many programs call every body JSON. Under that type, a typo would break exports and readers. */
-function contentTypeOf(request: Request): string {
-  const contentType = request.header("content-type") ?? "";
-  if (!isJsonType(contentType) || request.header("keva-keep-type") !== null) return contentType;
-  return kindOf({ value: request.body, contentType }) === undefined ? "" : contentType;
+/** A copy of an item must keep its type whatever its value, and says so by the header. */
+function isFalseJson(request: Request, contentType: string): boolean {
+  return isJsonType(contentType) && request.header("keva-keep-type") === null &&
+    kindOf({ value: request.body, contentType }) === undefined;
 }
 
 /** Without the header, no type counts that curl or `fetch` sends by itself. */

@@ -22,6 +22,7 @@ import {
 import type { ReceivedCall } from "../../consensus/peers/mod.ts";
 import {
   findMemberById,
+  isBootstrapping,
   isVoter,
   type Membership,
   type Message,
@@ -52,9 +53,8 @@ const LEAVING_MS = 1_000;
  */
 const LEAVING_BALANCED_MS = 3_000;
 
-const OLD_DATA_ADVICE =
-  "; its data has an old format, so stop all nodes and start them with the new " +
-  "version, or start this one with its former version again";
+const OLD_DATA_ADVICE = "; its data has an old format, so if others still run the old version, " +
+  "stop all nodes and start them with the new one, or start this one with its former version again";
 
 const LEAVING = { reason: "this node is being removed from the cluster" };
 const JOINING = { reason: "this node has joined the cluster, but does not have its data yet" };
@@ -148,7 +148,7 @@ export class Members {
 
   /** Why this node cannot take part in the cluster, apart from an unfinished bootstrap. */
   get #obstacle(): string | null {
-    const { raft, links, level, registry, forks, self } = this.#parts;
+    const { raft, links, registry, forks, self } = this.#parts;
     if (this.#parts.serving.has("secondCluster")) return secondClusterText(self);
     if (forks.problem !== null) return forks.problem;
     if (isAwaitingReadmission(registry.newest)) {
@@ -162,10 +162,15 @@ export class Members {
     const refused = refusals.length === 0
       ? null
       : `other nodes refuse ${self} (${refusals.join("; ")})`;
-    // Nodes of 0.1.0 give no reason, because they cannot read the greeting.
-    const isOldData = level.stored < level.min && raft.status.last.index > 0;
-    if (!isOldData || raft.isBootstrapping) return refused;
-    return `${refused ?? `${self} finds no majority with this version`}${OLD_DATA_ADVICE}`;
+    if (!this.#hasOldData) return refused;
+    return `${refused ?? `${self} waits for a majority with this version`}${OLD_DATA_ADVICE}`;
+  }
+
+  /** Without a leader, it is open whether the others are down or too old: 0.1.0 gives no reason. */
+  get #hasOldData(): boolean {
+    const { level, raft } = this.#parts;
+    return level.stored < level.min && raft.status.last.index > 0 &&
+      !isBootstrapping(raft.membership);
   }
 
   get seedProblems(): string[] {
@@ -330,8 +335,9 @@ export class Members {
     const reason = this.problem;
     if (reason === null) return;
     this.#logAt = clock.now() + REPEAT_MS;
-    // Waiting for other nodes is normal in a first start or a restore, so it is only a warning.
+    // Waiting for other nodes is normal in a first start, an upgrade or a restore.
     const isWaiting = this.#obstacle === null ||
+      (this.#hasOldData && this.#parts.links.refusals.size === 0) ||
       (isAwaitingReadmission(this.#parts.registry.newest) && this.#discovery.refusal === null);
     log[isWaiting && !this.#parts.serving.has("secondCluster") ? "warn" : "error"](
       "this node takes no part",

@@ -96,6 +96,9 @@ source_profile = user
 [profile orphan]
 role_arn = ${ARN}
 source_profile = missing
+[profile mistyped]
+role-arn = ${ARN}
+source_profile = user
 [profile machine]
 role_arn = ${ARN}
 credential_source = Ec2InstanceMetadata
@@ -136,6 +139,7 @@ const CASES: [variables: Record<string, string>, calls: string, says?: RegExp][]
     "agent",
     /for the profile orphan .*the profile is incomplete/,
   ],
+  [{ AWS_PROFILE: "mistyped", ...INSTANCE }, "latest", /the profile is incomplete/],
   [{ AWS_PROFILE: "assumed" }, "AssumeRole"],
   [{ AWS_PROFILE: "person" }, "federation"],
   [{}, "", /no credentials/],

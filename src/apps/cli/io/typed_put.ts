@@ -33,9 +33,10 @@ export async function putKeepingType(
   } catch (error) {
     if (!(error instanceof KevaError) || error.code !== "parameterUnknown") throw error;
     // An attempt at another node may have succeeded. The idempotency key covers that, and a second
-    // failure must not hide it.
+    // failure must not hide it, unless that node has refused the value too.
     return await putAtOldNode(put, options).catch((second) => {
-      throw error.effect === "none" || second.effect === "unknown" ? second : error;
+      const isClear = error.effect === "none" || second.code === "typeMismatch";
+      throw isClear || second.effect === "unknown" ? second : error;
     });
   }
 }

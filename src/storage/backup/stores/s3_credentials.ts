@@ -30,7 +30,10 @@ type Found = {
 };
 
 const KEY_NAMES = ["aws_access_key_id", "aws_secret_access_key"];
-const ROLE_SETTINGS = ["role_arn", "sso_session", "sso_start_url"];
+const ROLE_SETTINGS = [
+  ...["role_arn", "source_profile", "credential_source", "web_identity_token_file"],
+  ...["sso_session", "sso_start_url", "sso_role_name", "login_session"],
+];
 const CONTAINER_URL = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
 const NONE = "there are no credentials for the object storage: set AWS_ACCESS_KEY_ID and " +
   "AWS_SECRET_ACCESS_KEY, write them into ~/.aws/credentials, name a file with " +

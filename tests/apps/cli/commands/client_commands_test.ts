@@ -174,7 +174,8 @@ Deno.test("put keeps the type at a node of 0.4.0 too, or stores nothing", async 
       new Response("8080", { headers }),
       done({ revision: 2 }),
     );
-    const { exit } = await keva(["put", "port", value], { cluster });
+    const { exit, stderr } = await keva(["put", "port", value], { cluster });
+    if (exit !== 0) assert.match(stderr, /port holds a number/);
     assert.match(cluster.calls[0]?.url ?? "", /keepType=true/);
     const [first, last] = [cluster.calls[0]?.headers, cluster.calls[before.length + 2]?.headers];
     if (last) assert.equal(last.get("idempotency-key"), first?.get("idempotency-key"));
@@ -183,6 +184,7 @@ Deno.test("put keeps the type at a node of 0.4.0 too, or stores nothing", async 
   assert.deepEqual(await putAtOldNode("9090"), [0, "application/json"]);
   assert.deepEqual(await putAtOldNode("9090", "reset"), [0, "application/json"]);
   assert.deepEqual(await putAtOldNode("9O9O"), [1, undefined]);
+  assert.deepEqual(await putAtOldNode("9O9O", "reset"), [1, undefined]);
 });
 
 Deno.test("delete succeeds even if the key does not exist", async () => {

@@ -139,12 +139,14 @@ test("naming a type changes it, and any other type is kept", async (t) => {
   assert.equal(await typeOf("a"), "application/yaml");
 });
 
-test("curl --json with a typo breaks no typed value", async (t) => {
+test("curl --json with a typo stores nothing, but an item is copied as it is", async (t) => {
   const put = overHttp({ "content-type": "application/json" });
   await t.client.putJson("a", 5);
   const results = [await put(t, "a", "7O"), await put(t, "new", "7O"), await put(t, "a", "true")];
-  assert.deepEqual([results, await t.stored()], [[false, true, true], { a: "true", new: "7O" }]);
-  assert.equal((await t.keva("export --all --format json")).exit, 0);
+  assert.deepEqual([results, await t.stored()], [[false, false, true], { a: "true" }]);
+  const item = { key: "copy", value: "// comment", contentType: "application/json" };
+  await t.keva("import --encoding text", { stdin: JSON.stringify(item) });
+  assert.equal((await t.client.get("copy"))?.contentType, item.contentType);
 });
 
 test("a dry run of items fails for an item that the node would refuse", async (t) => {
