@@ -80,6 +80,7 @@ import { type ItemStream, streamOf } from "./kv/item_stream.ts";
 import { RangeReader, valueBytesOf } from "./kv/range_reader.ts";
 import {
   checkTransaction,
+  formerAppendLimit,
   revealsValues,
   stepFailedError,
   type TransactAnswer,
@@ -531,11 +532,17 @@ export class Service {
       const revision = this.#replica.state.applied;
       return failed === null ? ok({ revision, failedCheck: null, results: [] }) : err(failed);
     }
-    const executed = await commands.execute(
-      permission,
-      transaction,
-      commands.until(deadlineAt, options),
-    );
+    const execute = (bytesMax: number) =>
+      commands.execute(
+        permission,
+        bytesMax === valueBytesMax ? transaction : transactionOf(request, bytesMax),
+        commands.until(deadlineAt, options),
+      );
+    let executed = await execute(valueBytesMax);
+    if (!executed.ok && executed.error.code === "idempotencyKeyReused") {
+      const formerBytesMax = formerAppendLimit(request, valueBytesMax);
+      if (formerBytesMax) executed = await execute(formerBytesMax);
+    }
     if (!executed.ok) return executed;
     const denied = isGuarded ? permission.recheck() : null;
     if (denied !== null) return err({ ...denied, effect: "unknown" });

@@ -446,3 +446,21 @@ Deno.test("readRanges() leaves out what the caller may not read, and refuses a h
     ["b1", "b2", "", "forbidden", "forbidden"],
   );
 });
+
+Deno.test("Service recognises an append that was first sent with the former default limit", async () => {
+  const replica = new FakeReplica();
+  const clock = new VirtualClock();
+  const request = {
+    checks: [],
+    steps: [{ kind: "append", key: KEY, value: KEY }],
+    elseSteps: [],
+  } as const;
+  const [former, present] = [1024 * 1024, limits.valueBytesMax]
+    .map((valueBytesMax) => new Service({ replica, clock, valueBytesMax })) as [Service, Service];
+  const isReplayed = async (service: Service, idempotencyKey: string) => {
+    const answer = await service.transact(nobody, request, { idempotencyKey });
+    assert.ok(answer.ok);
+    return answer.value.replayed === true;
+  };
+  assert.deepEqual([await isReplayed(former, "b"), await isReplayed(present, "b")], [false, true]);
+});

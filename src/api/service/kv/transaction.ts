@@ -75,6 +75,21 @@ export function transactionOf(request: TransactRequest, valueBytesMax: number): 
   return { checks, steps: steps.map(convert), elseSteps: elseSteps.map(convert) };
 }
 
+/** The default of `limits.value_bytes_max` in the releases before format level 3. */
+const FORMER_VALUE_BYTES_MAX = 1024 * 1024;
+
+/**
+ * The limit with which stored data of 0.1.0 remembers these appends. It is part of the command,
+ * so a retry with an idempotency key is only recognised if it has the limit of the first attempt.
+ */
+export function formerAppendLimit(
+  { steps, elseSteps }: TransactRequest,
+  valueBytesMax: number,
+): number | undefined {
+  const appends = steps.concat(elseSteps).some(({ kind }) => kind === "append");
+  return appends && valueBytesMax === limits.valueBytesMax ? FORMER_VALUE_BYTES_MAX : undefined;
+}
+
 /** The reason why `request` is not valid or not allowed, or null. */
 export function checkTransaction(
   request: TransactRequest,
