@@ -43,6 +43,7 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/sim/conversion_test.ts": 25,
   "tests/apps/cli/commands/init_test.ts": 50,
   "tests/crash/crash_test.ts": 40,
+  "tests/node/backups/continuous_test.ts": 40,
   "tests/api/server/pools_test.ts": 20,
   "tests/embedding/sources_test.ts": 20,
   "tests/node/members/second_cluster_test.ts": 20,
@@ -94,7 +95,6 @@ const SHORT_END_TO_END = ["reads", "majority", "leader_kills", "init", "etcdctl"
 /** `deno task test` runs these files although they are long, and starts them early. */
 const EARLY_FILES: Readonly<Record<string, number>> = {
   "tests/apps/cli/connect/lasting_test.ts": 50,
-  "tests/node/backups/continuous_test.ts": 40,
   "tests/sim/new_seeds_test.ts": 40,
   "tests/sim/replicas/replicas_test.ts": 20,
   "tests/sim/sharing/sharing_test.ts": 20,

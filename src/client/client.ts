@@ -196,7 +196,7 @@ export class KevaClient extends Administration {
   }
 
   /** @internal Fails with `parameterUnknown` at a node that would not keep the key's type. */
-  putKeepingType(key: Bytes, value: Bytes, options: PutOptions): Promise<PutAnswer> {
+  putKeepingType(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<PutAnswer> {
     return this.#put({ key, value, parameters: { keepType: "true" } }, options);
   }
 

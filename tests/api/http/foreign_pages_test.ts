@@ -18,7 +18,7 @@ Deno.test("a POST of a foreign page is refused, unless its browser has asked for
     [200, FOREIGN, `Authorization: Bearer ${harness.operatorToken}`],
   ];
   for (const [status, ...headers] of cases) {
-    const answer = await harness.exchange(request("POST /v1/storage/key/a", headers, "v"));
+    const answer = await harness.exchange(request("POST /v1/storage/key/a", headers, "1"));
     assert.deepEqual(statuses(answer), [status], headers.join());
   }
   assert.equal(harness.replica.commands.length, 5);
