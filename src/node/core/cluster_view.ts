@@ -6,6 +6,7 @@ import type { PeerReport } from "../../consensus/peers/mod.ts";
 import type { Index, NodeId } from "../../consensus/raft/mod.ts";
 import type { NodeStatus } from "../../model/wire/mod.ts";
 import type { NodeContext } from "./context.ts";
+import { Questions } from "./questions.ts";
 
 type Context = NodeContext & {
   /** Returns this node's own report, as another member would get it. */
@@ -14,9 +15,6 @@ type Context = NodeContext & {
 
 /** `isDiskUnproven`: the time was over before the member's disk had answered. */
 export type CheckedReport = PeerReport & { readonly isDiskUnproven?: true };
-
-type Answers = { readonly reportRequest: PeerReport; readonly statusRequest: NodeStatus };
-type Question = { readonly to: NodeId; answer(answer?: Answers[keyof Answers]): void };
 
 /** The timeout of a request. The election timeout is used instead if it is shorter. */
 const ANSWER_MS_MAX = 500;
@@ -28,12 +26,14 @@ const CHECK_MS_MAX = limits.diskStallMs + 2 * PAUSE_MS_MAX;
 
 export class ClusterView {
   readonly #context: Context;
-  readonly #questions = new Map<number, Question>();
+  readonly #reports: Questions<PeerReport>;
+  readonly #statuses: Questions<NodeStatus>;
   readonly #timeoutMs: number;
-  #lastId = 0;
 
   constructor(context: Context) {
     this.#context = context;
+    this.#reports = new Questions(context, 0);
+    this.#statuses = new Questions(context, 0);
     this.#timeoutMs = Math.min(ANSWER_MS_MAX, context.node.timing.electionTimeoutMs);
   }
 
@@ -57,45 +57,27 @@ export class ClusterView {
 
   /** The report of another member, or undefined if it did not answer in time. Never rejects. */
   ask(member: NodeId, timeoutMs = this.#timeoutMs): Promise<PeerReport | undefined> {
-    return this.#request(member, "reportRequest", timeoutMs);
+    return this.#reports.ask(member, (id) => ({ kind: "reportRequest", id }), timeoutMs);
   }
 
   /** Like `ask`, for the status that operators see. */
   askStatus(member: NodeId): Promise<NodeStatus | undefined> {
-    return this.#request(member, "statusRequest", this.#timeoutMs);
-  }
-
-  #request<Kind extends keyof Answers>(
-    member: NodeId,
-    kind: Kind,
-    timeoutMs: number,
-  ): Promise<Answers[Kind] | undefined> {
-    const id = ++this.#lastId;
-    return new Promise((resolve) => {
-      const answer = (answer?: Answers[Kind]) => {
-        this.#questions.delete(id);
-        timer.cancel();
-        resolve(answer);
-      };
-      const timer = this.#context.clock.after(timeoutMs, () => answer());
-      this.#questions.set(id, { to: member, answer });
-      if (!this.#context.links.send(member, { kind, id })) answer();
-    });
+    return this.#statuses.ask(member, (id) => ({ kind: "statusRequest", id }), this.#timeoutMs);
   }
 
   onReport(from: NodeId, id: number, report: PeerReport): void {
-    const question = this.#questions.get(id);
-    if (question?.to === from) question.answer(report);
+    this.#reports.answered(from, id, report);
   }
 
   /** Other versions may send more or fewer fields. */
   onStatus(from: NodeId, id: number, json: Uint8Array): void {
-    const [question, status] = [this.#questions.get(id), jsonObjectOf(json)];
-    if (question?.to === from) question.answer("id" in status ? status as NodeStatus : undefined);
+    const status = jsonObjectOf(json);
+    this.#statuses.answered(from, id, "id" in status ? status as NodeStatus : undefined);
   }
 
   close(): void {
-    for (const question of [...this.#questions.values()]) question.answer();
+    this.#reports.giveUp();
+    this.#statuses.giveUp();
   }
 }
 

@@ -11,6 +11,7 @@ import {
 } from "../../state/kv/mod.ts";
 import type { NodeId } from "../../consensus/raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
+import { Questions } from "../core/questions.ts";
 
 /**
  * Each message begins with its kind u8 and the id u64 of the request. Then follow:
@@ -29,13 +30,11 @@ const ANSWER_MS = { wantsBlock: 5_000, wantsValues: 60_000 };
 
 export class HistoryExchange {
   readonly #context: NodeContext;
-  #asked: { to: NodeId; id: number; settle(answer: ByteReader | null): void } | undefined;
-  #lastId: number;
+  readonly #questions: Questions<ByteReader>;
 
   constructor(context: NodeContext) {
     this.#context = context;
-    // Each boot has its own ids, so that a late answer from before a restart matches no request.
-    this.#lastId = context.directory.identity.boot * 2 ** 32 % 2 ** 52;
+    this.#questions = new Questions(context);
   }
 
   /** The history of `peer`. Calls of all sources must not overlap. */
@@ -68,18 +67,16 @@ export class HistoryExchange {
       const [kind, id] = [reader.u8(), reader.u64()];
       if (kind === KINDS.wantsBlock) void this.#answer(from, id, this.#block(readCursor(reader)));
       else if (kind === KINDS.wantsValues) void this.#answer(from, id, this.#values(reader));
-      else if (this.#asked?.to === from && this.#asked.id === id) {
-        this.#asked.settle(kind === KINDS.has ? reader : null);
-      }
+      else this.#questions.answered(from, id, kind === KINDS.has ? reader : undefined);
     });
   }
 
   disconnected(peer: NodeId): void {
-    if (this.#asked?.to === peer) this.close();
+    this.#questions.giveUp(peer);
   }
 
   close(): void {
-    this.#asked?.settle(null);
+    this.#questions.giveUp();
   }
 
   async #block(end: Cursor): Promise<readonly Uint8Array[] | null> {
@@ -111,25 +108,16 @@ export class HistoryExchange {
     if (!isStopped()) links.send(to, { kind: "historyPart", bytes: writer.view() });
   }
 
-  #ask(
+  async #ask(
     to: NodeId,
     kind: keyof typeof ANSWER_MS,
     write: (writer: ByteWriter) => void,
-  ): Promise<ByteReader | null> | null {
-    const { clock, links, isStopped } = this.#context;
-    const id = ++this.#lastId;
-    const writer = new ByteWriter().u8(KINDS[kind]).u64(id);
-    write(writer);
-    if (isStopped() || !links.send(to, { kind: "historyPart", bytes: writer.view() })) return null;
-    return new Promise((resolve) => {
-      const settle = (answer: ByteReader | null) => {
-        timer.cancel();
-        this.#asked = undefined;
-        resolve(answer);
-      };
-      const timer = clock.after(ANSWER_MS[kind], () => settle(null));
-      this.#asked = { to, id, settle };
-    });
+  ): Promise<ByteReader | null> {
+    return await this.#questions.ask(to, (id) => {
+      const writer = new ByteWriter().u8(KINDS[kind]).u64(id);
+      write(writer);
+      return { kind: "historyPart", bytes: writer.view() };
+    }, ANSWER_MS[kind]) ?? null;
   }
 }
 

@@ -33,6 +33,7 @@ import {
 import { damagedValueError, type ScrubPause } from "../../storage/mod.ts";
 import { type Place, placeName, type ReadPurpose } from "../../state/values/mod.ts";
 import type { NodeContext } from "../core/context.ts";
+import { Questions } from "../core/questions.ts";
 import type { StateDigestComparer } from "../integrity/digests.ts";
 import type { Scrubber } from "./scrubber.ts";
 
@@ -63,8 +64,7 @@ export class ValueRepair {
   /** How many damaged values were repaired from a peer or the log since this node started. */
   repairedValues = 0;
   readonly #context: Context;
-  readonly #asked = new Map<number, { to: NodeId; settle(reply: ValueReply | null): void }>();
-  #lastId: number;
+  readonly #questions: Questions<ValueReply>;
   /**
    * The highest applied index among the peers that answered that they lack a requested value. Each
    * call of `blocked()` resets it to 0.
@@ -82,9 +82,7 @@ export class ValueRepair {
 
   constructor(context: Context) {
     this.#context = context;
-    // Each boot uses its own range of request ids, so that a late reply to a request from before a
-    // restart matches no new request.
-    this.#lastId = context.directory.identity.boot * 2 ** 32 % 2 ** 52;
+    this.#questions = new Questions(context);
     context.directory.values.repair = (damage, cached, purpose) =>
       this.#repair(damage, cached, purpose);
   }
@@ -147,12 +145,11 @@ export class ValueRepair {
   }
 
   onReply(from: NodeId, reply: ValueReply): void {
-    const asked = this.#asked.get(reply.id);
-    if (asked?.to === from) asked.settle(reply);
+    this.#questions.answered(from, reply.id, reply);
   }
 
   close(): void {
-    for (const { settle } of this.#asked.values()) settle(null);
+    this.#questions.giveUp();
   }
 
   async #repair(
@@ -201,8 +198,9 @@ export class ValueRepair {
     const asOf = state().find(key)?.revision === revision ? state().applied : revision;
     const peers = memberIds(raft.membership).filter((peer) => peer !== self && links.isUp(peer))
       .sort((a, b) => Number(b === this.#supplier) - Number(a === this.#supplier));
+    const request = (id: number) => ({ kind: "valueRequest", id, key, revision, asOf } as const);
     for (const peer of peers) {
-      const reply = await this.#ask(peer, { key, revision, asOf });
+      const reply = await this.#questions.ask(peer, request, ANSWER_MS);
       if (reply?.value && matches(reply.value, wanted, node.ports.hash)) {
         this.#supplier = peer;
         return reply.value;
@@ -268,23 +266,6 @@ export class ValueRepair {
         if (isOutdated) needSnapshot(applied);
         return unreadable === null && !isOutdated && !values.isRepairing(file);
       },
-    });
-  }
-
-  #ask(to: NodeId, request: Omit<ValueRequest, "kind" | "id">): Promise<ValueReply | null> {
-    const { clock, links, isStopped } = this.#context;
-    const id = ++this.#lastId;
-    if (isStopped() || !links.send(to, { kind: "valueRequest", id, ...request })) {
-      return Promise.resolve(null);
-    }
-    return new Promise((resolve) => {
-      const settle = (reply: ValueReply | null) => {
-        timer.cancel();
-        this.#asked.delete(id);
-        resolve(reply);
-      };
-      const timer = clock.after(ANSWER_MS, () => settle(null));
-      this.#asked.set(id, { to, settle });
     });
   }
 }
