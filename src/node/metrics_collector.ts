@@ -4,8 +4,8 @@
  */
 
 import {
-  DiskError,
   Histogram,
+  ignoreDiskError,
   isWildcard,
   limits,
   locationText,
@@ -36,7 +36,7 @@ import type { Members } from "./members/members.ts";
 import type { Serving } from "./serving/serving.ts";
 import type { SnapshotIntake } from "./snapshots/intake/intake.ts";
 import type { Snapshots } from "./snapshots/snapshots.ts";
-import type { DiskSpace } from "./space/space.ts";
+import { diskBytesOf, type DiskSpace } from "./space/space.ts";
 import type { ClusterTime } from "./time/cluster_time.ts";
 import type { Writes } from "./writes/writes.ts";
 
@@ -362,37 +362,24 @@ class Resources {
     this.#node = node;
   }
 
-  /** The free space of the disk, or the last known value if it cannot be read. */
+  /** The free space, or the last known value, as the status must work with a broken disk too. */
   get diskFreeBytes(): number {
     const { directory, ports: { disk } } = this.#node;
-    return this.#freeBytes = unlessDiskFails(() => disk.freeBytes(directory)) ?? this.#freeBytes;
+    return this.#freeBytes = ignoreDiskError(() => disk.freeBytes(directory)) ?? this.#freeBytes;
   }
 
   get status(): Measured {
-    const { directory, storage, ports: { clock, process, disk } } = this.#node;
+    const { storage, ports: { clock, process } } = this.#node;
     if (clock.now() < this.#measuredAt + KEPT_MS) return this.#measured;
     this.#measuredAt = clock.now();
     const { residentBytes, openFiles } = process.usage();
     const memoryLimitBytes = memoryOf(storage, process);
-    const diskSizeBytes = unlessDiskFails(() => disk.sizeBytes?.(directory));
+    const diskSizeBytes = diskBytesOf(this.#node);
     return this.#measured = {
       residentBytes,
       ...memoryLimitBytes !== undefined && { memoryLimitBytes },
       ...openFiles !== undefined && { openFiles },
       ...diskSizeBytes !== undefined && { diskSizeBytes },
     };
-  }
-}
-
-/**
- * Returns the result of `measure`, or undefined on a disk error. The status must be available even
- * with a broken disk, and the storage layer reports such errors itself.
- */
-function unlessDiskFails<T>(measure: () => T): T | undefined {
-  try {
-    return measure();
-  } catch (error) {
-    if (error instanceof DiskError) return undefined;
-    throw error;
   }
 }

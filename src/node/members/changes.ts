@@ -206,7 +206,7 @@ export class MemberChanges implements MemberOperations {
   ): MemberOperationResult<MemberRegistry> {
     const { node: { ports, self, clusterName }, steadyTimeMs } = this.#parts;
     const { id, directory } = caller;
-    const { secret, location, keys, isSpare } = application;
+    const { secret, location } = application;
     const hash = hex(ports.hash.sha256(secret));
     return await this.#change(ports.clock.now() + limits.requestTimeoutMs, async (registry) => {
       const invitation = registry.invitations.find((one) =>
@@ -238,15 +238,9 @@ export class MemberChanges implements MemberOperations {
             `(${unreached}); check the address and the firewall, and use the invitation again`,
         );
       }
-      if (!isUnnamed) {
-        return ok(addMemberRegistryChange(caller, invitation, { location, keys, isSpare }));
-      }
+      if (!isUnnamed) return ok(addMemberRegistryChange(caller, invitation, application));
       const own = { hash: usedHash, name: id, expiresMs: 0, keys: [], usedBy: null };
-      const { entries, invitations } = addMemberRegistryChange(caller, own, {
-        location,
-        keys,
-        isSpare,
-      });
+      const { entries, invitations } = addMemberRegistryChange(caller, own, application);
       const rest = { ...invitation, count: (invitation.count ?? 1) - 1 };
       // Open invitations for this name are withdrawn, because they would admit a second member of
       // that name.

@@ -31,7 +31,6 @@ export async function secureLoggedValues(context: NodeContext, index: Index): Pr
   const isDurable = () => !files.some((file) => values.isRepairing(file));
   await pollUntil(clock, () => isDurable() || values.obstacle !== null || isStopped(), {
     pollMs: POLL_MS,
-    deadlineAt: Infinity,
   });
   return isDurable() || values.isFull;
 }

@@ -4,8 +4,8 @@
  */
 
 import {
-  DiskError,
   err,
+  ignoreDiskError,
   limits,
   pollUntil,
   rareBranch,
@@ -355,12 +355,8 @@ export class Snapshots {
   readonly #diskFreeBytes = (): number => {
     const { directory, ports: { clock, disk } } = this.#context.node;
     if (clock.now() >= this.#free.at + FREE_BYTES_KEPT_MS) {
-      this.#free = { at: clock.now(), bytes: 0 };
-      try {
-        this.#free.bytes = disk.freeBytes(directory);
-      } catch (error) {
-        if (!(error instanceof DiskError)) throw error;
-      }
+      const bytes = ignoreDiskError(() => disk.freeBytes(directory)) ?? 0;
+      this.#free = { at: clock.now(), bytes };
     }
     return this.#free.bytes;
   };

@@ -4,7 +4,7 @@
  * the disk fills.
  */
 
-import { type Disk, DiskError, rareBranch } from "../../base/mod.ts";
+import { type Disk, ignoreDiskError, rareBranch } from "../../base/mod.ts";
 import {
   describeStorageError,
   SPARE_STEP_BYTES,
@@ -222,14 +222,9 @@ export class DiskSpace {
     const { checkpointBytes, files } = state();
     this.#measureAt = clock.now() + AMPLE.measureMs;
     const comingBytes = this.#comingBytes;
-    let freeBytes: number;
-    try {
-      freeBytes = node.ports.disk.freeBytes(node.directory);
-    } catch (error) {
-      // Keep the previous measurement. Reporting a failing disk is left to the storage layer.
-      if (error instanceof DiskError) return;
-      throw error;
-    }
+    const freeBytes = ignoreDiskError(() => node.ports.disk.freeBytes(node.directory));
+    // Keep the previous measurement. Reporting a failing disk is left to the storage layer.
+    if (freeBytes === undefined) return;
     this.#admittedBytes = 0;
     this.#setBudget(computeBudget({
       hasReserve: this.#spare !== undefined,
@@ -295,11 +290,6 @@ export class DiskSpace {
 export function diskBytesOf(
   { directory, ports }: { readonly directory: string; readonly ports: { readonly disk: Disk } },
 ): number | undefined {
-  try {
-    return ports.disk.sizeBytes?.(directory);
-  } catch (error) {
-    // Treat the size as unknown. Reporting a failing disk is left to the storage layer.
-    if (error instanceof DiskError) return undefined;
-    throw error;
-  }
+  // Reporting a failing disk is left to the storage layer.
+  return ignoreDiskError(() => ports.disk.sizeBytes?.(directory));
 }
