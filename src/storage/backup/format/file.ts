@@ -169,6 +169,10 @@ export function pathInStore({ location }: BackupStore, name: string): string {
   return location === "." ? name : `${location.replace(/\/+$/, "")}/${name}`;
 }
 
+export function sourceInStore(store: BackupStore, name: string): BackupSource {
+  return { path: pathInStore(store, name), chunks: store.read(name) };
+}
+
 export async function catchStoreErrors<T>(
   run: () => Promise<Result<T, BackupFault>>,
 ): Promise<Result<T, BackupFault>> {

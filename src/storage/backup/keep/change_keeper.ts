@@ -4,7 +4,7 @@ import { type Hash, ok, type Result } from "../../../base/mod.ts";
 import { type ChangeFile, changeFilesAmong } from "../format/chain.ts";
 import { encodeChanges, type NewChanges, readChanges } from "../format/change_file.ts";
 import { checkEncryptedFile, type Encryption, keysIdOf, storedName } from "../format/encryption.ts";
-import { listFiles, type LoadOptions, pathInStore, tryStore } from "../format/file.ts";
+import { listFiles, type LoadOptions, sourceInStore, tryStore } from "../format/file.ts";
 import {
   type ChangeFileName,
   changeFileName,
@@ -73,7 +73,7 @@ export class ChangeKeeper {
       return encryption !== undefined && file.hasChecksum &&
         (await checkEncryptedFile(folder, name, { age: encryption.age, pause })).ok;
     }
-    const source = { path: pathInStore(folder, name), chunks: folder.read(name) };
+    const source = sourceInStore(folder, name);
     return (await readChanges(source, file, { hash, onEntries: (_, bytes) => pause(bytes) })).ok;
   }
 

@@ -21,6 +21,7 @@ import {
   listFiles,
   type LoadOptions,
   pathInStore,
+  sourceInStore,
   tryStore,
 } from "../format/file.ts";
 import {
@@ -176,10 +177,8 @@ export class ScheduledBackupManager {
       const { atMs, revision } = parseBackupName(file) as BackupName;
       if (!valid.value) continue;
       // The maker of this file may have renamed it, but not synced the directory yet.
-      const synced = await catchStoreErrors(async () => ok(await store.syncNames?.()));
-      return synced.ok
-        ? ok({ atMs, revision, path: pathInStore(store, file) })
-        : err(synced.error.reason);
+      const synced = await tryStore(async () => await store.syncNames?.());
+      return synced.ok ? ok({ atMs, revision, path: pathInStore(store, file) }) : synced;
     }
     return ok(undefined);
   }
@@ -260,38 +259,24 @@ export class ScheduledBackupManager {
 
   /** Whether a backup is intact and this cluster's. It is read each time, to notice new damage. */
   async #isValid(name: string, listed: readonly string[]): Promise<Result<boolean, string>> {
+    const { plan: { store, age }, hash, origin, originIn, pause } = this.#options;
     if (isEncryptedName(name)) {
-      const { plan: { store, age }, pause } = this.#options;
       if (age === undefined || !listed.includes(name + CHECKSUM_SUFFIX)) return ok(false);
       const checked = await checkEncryptedFile(store, name, { age, pause });
-      if (checked.ok) return ok(true);
-      const noted = this.#noteDamage(name, checked.error);
-      return noted.ok ? ok(false) : noted;
+      return checked.ok ? ok(true) : this.#noteDamage(name, checked.error);
     }
-    const read = await this.#read(name);
-    if (!read.ok) return read;
-    const own = this.#options.origin();
-    return ok(read.value !== undefined && (read.value.origin ?? own) === own);
-  }
-
-  /** Checks a backup and returns the unique cluster id in it, or undefined if it is damaged. */
-  async #read(
-    name: string,
-  ): Promise<Result<{ readonly origin: string | undefined } | undefined, string>> {
-    const { plan: { store }, hash, originIn, pause } = this.#options;
-    const source = { path: pathInStore(store, name), chunks: store.read(name) };
-    const checked = await checkBackup(source, { hash, pause });
-    return checked.ok
-      ? ok({ origin: originIn(checked.value) })
-      : this.#noteDamage(name, checked.error);
+    const checked = await checkBackup(sourceInStore(store, name), { hash, pause });
+    if (!checked.ok) return this.#noteDamage(name, checked.error);
+    const own = origin();
+    return ok((originIn(checked.value) ?? own) === own);
   }
 
   /** Logs damage, and returns any other fault as an error. */
-  #noteDamage(name: string, { reason, isDamaged }: BackupFault): Result<undefined, string> {
+  #noteDamage(name: string, { reason, isDamaged }: BackupFault): Result<false, string> {
     if (!isDamaged) return err(reason);
     if (this.hasOwnName(name)) this.#damaged.add(name);
     this.#options.log.warn("damaged backup found", { reason });
-    return ok(undefined);
+    return ok(false);
   }
 
   /** Whether a killed process has left `name`: an unfinished file, or a checksum without its file. */

@@ -9,7 +9,12 @@ import { type KvState, storedTimeCorrectionState, type TimeJump } from "../../..
 import type { BackupSource } from "../../mod.ts";
 import { type ChangeFile, type ClusterFiles, newestRevision } from "../format/chain.ts";
 import { readChanges } from "../format/change_file.ts";
-import { checkBackup, type LoadOptions, pathInStore, withoutDamageAdvice } from "../format/file.ts";
+import {
+  checkBackup,
+  type LoadOptions,
+  sourceInStore,
+  withoutDamageAdvice,
+} from "../format/file.ts";
 import { CHANGES_FOLDER } from "../format/name.ts";
 import type { BackupStore } from "../store.ts";
 
@@ -56,12 +61,10 @@ export function confusionText(
 /** The steps back after `revision`, and perhaps earlier ones. */
 async function stepsAfter(revision: number, options: Options): Promise<Steps> {
   const { store, files: { full, changes }, unpack, hash, pause } = options;
-  const sourceOf = (place: BackupStore, file: string) =>
-    unpack({ path: pathInStore(place, file), chunks: place.read(file) });
   const newest = full.at(-1);
   const savedThrough = Math.max(revision, newestRevision({ full: [], changes }));
   if (newest !== undefined && changes.length > 0 && newest.revision > savedThrough) {
-    const read = await checkBackup(sourceOf(store, newest.file), { hash, pause });
+    const read = await checkBackup(unpack(sourceInStore(store, newest.file)), { hash, pause });
     if (!read.ok) return err(withoutDamageAdvice(read.error));
     return ok(storedTimeCorrectionState(read.value.records).reversals ?? []);
   }
@@ -72,7 +75,7 @@ async function stepsAfter(revision: number, options: Options): Promise<Steps> {
   const tried = new Set([...listing.slice(0, FILES_TRIED_MAX - 1), ...listing.slice(-1)]);
   let error = "";
   for (const file of tried) {
-    const source = sourceOf(store.folder(CHANGES_FOLDER), file.file);
+    const source = unpack(sourceInStore(store.folder(CHANGES_FOLDER), file.file));
     const read = await readChanges(source, file, { hash, onEntries: (_, bytes) => pause(bytes) });
     if (read.ok) return ok(read.value.reversals);
     error ||= withoutDamageAdvice(read.error);

@@ -20,7 +20,7 @@ import {
   checkBackup,
   type CheckedBackup,
   type LoadOptions,
-  pathInStore,
+  sourceInStore,
 } from "../format/file.ts";
 import { CHANGES_FOLDER } from "../format/name.ts";
 import type { BackupStore } from "../store.ts";
@@ -90,7 +90,7 @@ export async function newestRecords(
   const { store, unpack, full, isWanted } = options;
   for (const { file, revision } of full.toReversed()) {
     if (revision <= (start?.revision ?? -1)) break;
-    const source = unpack({ path: pathInStore(store, file), chunks: store.read(file) });
+    const source = unpack(sourceInStore(store, file));
     const read = await checkBackup(source, options);
     if (!read.ok && !read.error.isDamaged) return read;
     if (!read.ok || !isWanted(read.value)) continue;
@@ -107,8 +107,7 @@ async function withChanges(
   const records = new RecordSet(start.records);
   let [applied, complete] = [start.revision, start.revision];
   const folder = store.folder(CHANGES_FOLDER);
-  const open = ({ file }: ChangeFile) =>
-    unpack({ path: pathInStore(folder, file), chunks: folder.read(file) });
+  const open = ({ file }: ChangeFile) => unpack(sourceInStore(folder, file));
   const files = changes.filter(({ last }) => last > applied);
   /** Files overlap, so another one may make up for a file that cannot be read. */
   const unread: { readonly last: number; readonly fault: BackupFault }[] = [];

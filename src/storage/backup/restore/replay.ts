@@ -32,6 +32,7 @@ import {
   type LoadOptions,
   pathInStore,
   readBackup,
+  sourceInStore,
   withoutDamageAdvice,
 } from "../format/file.ts";
 import { CHANGES_FOLDER } from "../format/name.ts";
@@ -139,7 +140,7 @@ class Replay {
 
   static begin(base: FullFile, options: ReplayOptions): Promise<Result<Replay, BackupFault>> {
     const { store, hash, scratch, unpack } = options;
-    const source = unpack({ path: pathInStore(store, base.file), chunks: store.read(base.file) });
+    const source = unpack(sourceInStore(store, base.file));
     const pause = (bytes: number) => scratch.room().then(() => options.pause(bytes));
     return readBackup<Replay>(source, async (reader) => {
       const { index } = reader.head.ref.position;
@@ -185,8 +186,7 @@ class Replay {
       files.filter(({ first, atMs }) =>
         typeof target === "number" ? first <= target : atMs <= target.timeMs
       ).length;
-    const open = ({ file }: ChangeFile) =>
-      unpack({ path: pathInStore(folder, file), chunks: folder.read(file) });
+    const open = ({ file }: ChangeFile) => unpack(sourceInStore(folder, file));
     let count = 0;
     for await (const [file, source] of readAhead(files, { open, atOnce: folder.filesAtOnce })) {
       onProgress?.(++count, Math.max(count, total));

@@ -19,6 +19,7 @@ import {
   checkBackup,
   listFiles,
   pathInStore,
+  sourceInStore,
   withoutDamageAdvice,
 } from "../format/file.ts";
 import { CHANGES_FOLDER, isEncryptedName } from "../format/name.ts";
@@ -153,7 +154,7 @@ class Verifier {
     if (this.#isOpaque(one)) {
       return one.hasChecksum ? checkEncryptedFile(store, one.file, { age, pause }) : undefined;
     }
-    const source = unpack({ path: pathInStore(store, one.file), chunks: store.read(one.file) });
+    const source = unpack(sourceInStore(store, one.file));
     return "first" in one
       ? readChanges(source, one, { hash, onEntries: (_, bytes) => pause(bytes) })
       : checkBackup(source, { hash, pause });
