@@ -32,8 +32,8 @@ export class ClusterView {
 
   constructor(context: Context) {
     this.#context = context;
-    this.#reports = new Questions(context, 0);
-    this.#statuses = new Questions(context, 0);
+    this.#reports = new Questions(context);
+    this.#statuses = new Questions(context);
     this.#timeoutMs = Math.min(ANSWER_MS_MAX, context.node.timing.electionTimeoutMs);
   }
 

@@ -9,10 +9,10 @@ export class Questions<Answer> {
   readonly #open = new Map<number, { to: NodeId; settle(answer?: Answer): void }>();
   #lastId: number;
 
-  /** By default each boot has its own ids, so that an answer from before a restart matches none. */
-  constructor(context: NodeContext, lastId = context.directory.identity.boot * 2 ** 32 % 2 ** 52) {
+  constructor(context: NodeContext) {
     this.#context = context;
-    this.#lastId = lastId;
+    // Each boot has its own ids, so that an answer from before a restart matches no request.
+    this.#lastId = context.directory.identity.boot * 2 ** 32 % 2 ** 52;
   }
 
   /** Resolves to undefined if the request is not sent, or not answered in time. Never rejects. */

@@ -10,6 +10,7 @@ import {
 import { nobody, Service } from "../../../src/api/service/mod.ts";
 import { SimCluster, type SimClusterOptions } from "../../support/sim_cluster.ts";
 import type { SimDisk } from "../../support/sim_disk.ts";
+import { LogForkDetector } from "../../../src/node/integrity/forks.ts";
 import { oldCluster } from "../../sim/old_clusters.ts";
 
 const OLDER = ["n1", "n2"];
@@ -98,6 +99,19 @@ for (const [name, [fork, options]] of Object.entries(FORKS)) {
     assert.equal(cluster.node("n1").term, term, "the majority is not disturbed");
   });
 }
+
+Deno.test("forks: if the ids of terms do not tell, a node notices other committed entries", async () => {
+  const cluster = await forked({});
+  const { received } = LogForkDetector.prototype;
+  LogForkDetector.prototype.received = () => false;
+  try {
+    await cluster.start("n3");
+    assert.equal(typeof await cluster.get("n3", "later0", 2_000), "object", "it answers no read");
+    await assertStopsWith(cluster, "n3", "lost0");
+  } finally {
+    LogForkDetector.prototype.received = received;
+  }
+});
 
 Deno.test("forks: the doctor says how to save the writes, until the node is replaced", async () => {
   const cluster = await forked({});

@@ -298,7 +298,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     find: "if (index > this.#commit) return true;",
     replace: "if (index >= 0) return true;",
     net: "tests/node/integrity/forks_test.ts",
-    only: "the cluster has level",
+    only: "the ids of terms do not tell",
     expects: /it answers no read/,
   },
 ];

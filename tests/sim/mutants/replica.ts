@@ -240,7 +240,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     replace: "    this.#data.restoreCounters(applied - 1, reader.u64());",
     suits: (swarm) =>
       hasFaults(swarm, "crash") && swarm.snapshotEntries <= 20 && swarm.syncMsMax > 0,
-    expects: /snapshot at \d+: an item of/,
+    expects: /snapshot at \d+: (an item of|a file that is)/,
   },
   {
     name: "records-not-in-snapshot",
