@@ -25,6 +25,7 @@ import {
   FrameWriter,
   PREFACE,
   Setting,
+  settingsIn,
   WINDOW_DEFAULT,
   WINDOW_MAX,
 } from "../http2/frames.ts";
@@ -231,11 +232,7 @@ export class GrpcClient {
   }
 
   #receiveSettings(payload: Uint8Array): void {
-    for (let at = 0; at < payload.length; at += 6) {
-      const [setting, value] = [
-        bigEndianU32At(payload, at) >>> 16,
-        bigEndianU32At(payload, at + 2),
-      ];
+    for (const [setting, value] of settingsIn(payload)) {
       if (setting === Setting.initialWindowSize) this.#streamWindow = value;
       if (setting === Setting.maxConcurrentStreams) this.#streamsMax = value;
     }

@@ -61,8 +61,10 @@ const UNKNOWN_SHOWN_MAX = 3;
  * in `known`, because a client would believe that they had an effect.
  */
 export function targetParser(path: string, known: readonly string[]): Parse {
-  if (path === KEY_ROUTE_PATH) return (target) => parseKeyRouteTarget(target, known);
-  if (path.endsWith(KEY_PLACEHOLDER)) return (target) => parsePathRest(target, path, known);
+  if (path.endsWith(KEY_PLACEHOLDER)) {
+    const start = path.length - KEY_PLACEHOLDER.length;
+    return (target) => parseKeyRouteTarget(target, known, start);
+  }
   return (target) => {
     const parameters = parseQuery(splitTarget(target).query, known);
     return parameters.ok ? ok({ key: EMPTY, parameters: parameters.value }) : parameters;
@@ -73,12 +75,12 @@ export function targetsKeyRoute(target: Uint8Array): boolean {
   return startsWith(target, 0, target.length, KEY_ROUTE_PREFIX);
 }
 
-/** Parses a target that starts with `KEY_ROUTE_PREFIX` into a copy of the key, and the query. */
+/** Parses a target whose key begins at `start` into a copy of the key, and the query. */
 export function parseKeyRouteTarget(
   target: Uint8Array,
   known: readonly string[],
+  start = KEY_ROUTE_PREFIX.length,
 ): Result<Target, HttpError> {
-  const start = KEY_ROUTE_PREFIX.length;
   let end = start;
   let escapes = 0;
   for (; end < target.length && target[end] !== QUESTION; end++) {
@@ -93,21 +95,6 @@ export function parseKeyRouteTarget(
   return encoded === undefined
     ? ok({ key, parameters: parameters.value })
     : decodeKey64(key, encoded, parameters.value);
-}
-
-function parsePathRest(
-  target: Uint8Array,
-  path: string,
-  known: readonly string[],
-): Result<Target, HttpError> {
-  const start = path.length - KEY_PLACEHOLDER.length;
-  const mark = target.indexOf(QUESTION, start);
-  const end = mark < 0 ? target.length : mark;
-  const parameters = parseQuery(latin1Text(target, end + 1, target.length), known);
-  if (!parameters.ok) return parameters;
-  const escapes = target.subarray(start, end).filter((byte) => byte === PERCENT).length;
-  const key = unescape(target, start, end, escapes);
-  return key === null ? err(BROKEN_ESCAPE) : ok({ key, parameters: parameters.value });
 }
 
 function decodeKey64(

@@ -25,6 +25,7 @@ import {
   FRAME_PAYLOAD_BYTES_MAX,
   FrameType,
   Setting,
+  settingsIn,
   STREAM_ID_MAX,
   WINDOW_DEFAULT,
   WINDOW_MAX,
@@ -371,11 +372,7 @@ export class Http2Connection implements StreamConnectionContext {
 
   #takeSettings(payload: Uint8Array): void {
     const before = this.initialWindow;
-    for (let at = 0; at < payload.length; at += 6) {
-      const [setting, value] = [
-        bigEndianU32At(payload, at) >>> 16,
-        bigEndianU32At(payload, at + 2),
-      ];
+    for (const [setting, value] of settingsIn(payload)) {
       if (!isValidSetting(setting, value)) {
         throw new ConnectionError(Code.protocol, `setting ${setting} cannot be ${value}`);
       }

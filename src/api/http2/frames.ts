@@ -148,6 +148,13 @@ export class FrameWriter {
   }
 }
 
+/** The settings in the payload of a SETTINGS frame. */
+export function* settingsIn(payload: Uint8Array): Generator<[setting: number, value: number]> {
+  for (let at = 0; at < payload.length; at += 6) {
+    yield [bigEndianU32At(payload, at) >>> 16, bigEndianU32At(payload, at + 2)];
+  }
+}
+
 export function bigEndianU32At(bytes: Uint8Array, at: number): number {
   return (bytes[at]! << 24 | bytes[at + 1]! << 16 | bytes[at + 2]! << 8 | bytes[at + 3]!) >>> 0;
 }

@@ -5,7 +5,7 @@
  * Streams that wait take turns, so that a long response does not delay the others.
  */
 
-import { type Connection, EMPTY, NetworkError, Renewal } from "../../base/mod.ts";
+import { type Connection, EMPTY, endOfTurn, NetworkError, Renewal } from "../../base/mod.ts";
 import type { ServerContext } from "../http/context.ts";
 import { isCacheable, type Response } from "../http/response.ts";
 import { Flag, FRAME_PAYLOAD_BYTES_MAX, FrameType, FrameWriter, WINDOW_DEFAULT } from "./frames.ts";
@@ -149,7 +149,7 @@ export class Sender {
     const { clock } = this.#context;
     try {
       do {
-        await new Promise<void>((resolve) => clock.soon(resolve));
+        await endOfTurn(clock);
         [this.#batch, this.#spare] = [this.#spare, this.#batch];
         this.#onRoom?.();
         this.writingSince = clock.now();
