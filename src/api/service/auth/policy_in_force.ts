@@ -280,7 +280,7 @@ export class PolicyInForce {
   #rebuild(): void {
     this.#permissions = null;
     if (this.exists && this.#evaluator === null) void this.#load();
-    else if (this.exists && this.#evaluator !== null) {
+    else if (this.exists) {
       this.#permissions = this.permissionsWith(this.rules.map(({ rule }) => rule));
     }
     this.notifyListeners();

@@ -103,7 +103,7 @@ export function permissionsOf(rules: readonly PermissionRule[]): RolePermission[
 }
 
 /** The rule is parsed from its text, so that every node can read it again. */
-function ruleOf(role: string, keys: RuleKeys, word: string): Result<Rule, string> {
+export function ruleOf(role: string, keys: RuleKeys, word: string): Result<Rule, string> {
   const subject = roleSubject(role);
   return parseRule(
     ruleText({ kind: "permission", subject, ...keys, word, actions: [], effect: "allow" }),

@@ -9,12 +9,10 @@ import {
   type Action,
   type CallerNameAndRoles,
   isRuleAbout,
-  parseRule,
-  roleSubject,
+  type Rule,
   ruleText,
 } from "../../../model/access/mod.ts";
 import { err, type Hash, latin1Text, limits, ok, type Result, utf8 } from "../../../base/mod.ts";
-import type { Mutation, Write } from "../../../state/kv/mod.ts";
 import type { Replica } from "../../../node/mod.ts";
 import type { TokenChange } from "../../../model/wire/mod.ts";
 import { refusal, type ServiceError } from "../errors.ts";
@@ -23,15 +21,14 @@ import {
   ENFORCEMENT,
   POLICY_NEEDS_AUTHENTICATION,
   type PolicyInForce,
-  ruleRecord,
   RULES,
 } from "./policy_in_force.ts";
+import { ruleOf } from "./role_rules.ts";
 
 export type TokenRulesOptions = {
   readonly replica: Replica;
   readonly hash: Hash;
-  /** The policy of this node. Without it, tokens cannot be limited to prefixes. */
-  readonly policy?: PolicyInForce;
+  readonly policy: PolicyInForce;
   /** Whether every client must authenticate. */
   readonly required?: boolean;
   /** Whether clients may use certificates of an external CA, whose names are unknown here. */
@@ -44,10 +41,6 @@ export type TokenGrant = {
   readonly prefixes: readonly string[];
   readonly isReadOnly: boolean;
 };
-
-export type PolicyRulesWrite = Write & { readonly rules: readonly string[] };
-
-export const EMPTY_POLICY_RULES_WRITE: PolicyRulesWrite = { checks: [], mutations: [], rules: [] };
 
 const ROLE_LENGTH_MAX = 64;
 
@@ -63,30 +56,28 @@ export function checkRoleShared(role: string): string | null {
 
 /** The rules for a new token with prefixes. */
 export function planAddTokenRules(
-  options: TokenRulesOptions,
+  { replica, required }: TokenRulesOptions,
   { role, prefixes, isReadOnly }: TokenGrant,
-): Result<PolicyRulesWrite, ServiceError> {
-  const { replica, hash, policy, required } = options;
-  if (policy === undefined || !(required || ENFORCEMENT.get(replica.state) === true)) {
+): Result<Rule[], ServiceError> {
+  if (!required && ENFORCEMENT.get(replica.state) !== true) {
     return err(refusal("policyInvalid", POLICY_NEEDS_AUTHENTICATION));
   }
   const invalid = whatIsWrong(prefixes);
   if (invalid !== null) return err(refusal("tokenInvalid", invalid));
   const words = ["read", "watch", ...isReadOnly ? [] : ["write"]];
-  const lines = [...new Set(prefixes)].flatMap((text) => {
+  const wanted = [...new Set(prefixes)].flatMap((text) => {
     const prefix = text === "*" ? "" : latin1Text(utf8(text));
-    return words.map((word) => permissionText(role, prefix, word));
+    return words.map((word) => ruleOf(role, { prefix }, word));
   });
-  if (RULES.names(replica.state).length + lines.length > limits.policyRulesMax) {
+  if (RULES.names(replica.state).length + wanted.length > limits.policyRulesMax) {
     return err(refusal("recordsFull", `There can be at most ${limits.policyRulesMax} rules.`));
   }
-  const mutations: Mutation[] = [];
-  for (const line of lines) {
-    const rule = parseRule(line);
+  const rules: Rule[] = [];
+  for (const rule of wanted) {
     if (!rule.ok) return err(refusal("tokenInvalid", `The prefix is too long: ${rule.error}.`));
-    mutations.push(RULES.set(ruleRecord(hash, rule.value)));
+    rules.push(rule.value);
   }
-  return ok({ checks: [], mutations, rules: lines });
+  return ok(rules);
 }
 
 /** Why a token would not be as limited as its prefixes and `isReadOnly` say, or null. */
@@ -94,8 +85,8 @@ export function checkLimitsHold(
   { replica, policy }: TokenRulesOptions,
   { name, roles, isReadOnly }: { name: string; roles: readonly string[]; isReadOnly: boolean },
 ): string | null {
-  const permissions = policy?.permissions();
-  if (!permissions?.ok || permissions.value === null) return null;
+  const permissions = policy.permissions();
+  if (!permissions.ok || permissions.value === null) return null;
   const may = (who: CallerNameAndRoles, actions: readonly Action[]) =>
     actions.find((action) => permissions.value?.of(who).ranges(action).length);
   const since = existingNames(replica).get(name);
@@ -120,11 +111,6 @@ export function rulesOfName(
     isRuleAbout(rule, name)
   );
   return found.length === 0 ? {} : { rulesOfName: found.map(ruleText) };
-}
-
-function permissionText(role: string, prefix: string, word: string): string {
-  const subject = roleSubject(role);
-  return ruleText({ kind: "permission", subject, prefix, word, actions: [], effect: "allow" });
 }
 
 function whatIsWrong(prefixes: readonly string[]): string | null {

@@ -16,13 +16,13 @@ import {
   type Secret,
   utf8,
 } from "../../../base/mod.ts";
-import { isTokenOrRoleName, parseCallerName } from "../../../model/access/mod.ts";
+import { isTokenOrRoleName, parseCallerName, ruleText } from "../../../model/access/mod.ts";
 import {
   type Check,
   type KvState,
   PREFIX_QUOTAS,
   prefixQuotaName,
-  type Revision,
+  type Write,
 } from "../../../state/kv/mod.ts";
 import type { Replica } from "../../../node/mod.ts";
 import { planPrefixQuotas, prefixInWords } from "../sharing/prefix_quotas.ts";
@@ -45,12 +45,12 @@ import { updateAccess } from "./audit.ts";
 import { CERTIFICATES } from "./authority_records.ts";
 import { holderOf } from "./names.ts";
 import { planNewCredential } from "./new_credential.ts";
+import { ruleRecord, RULES } from "./policy_in_force.ts";
 import { revoke } from "./revocation.ts";
 import { checkPolicyEnforced } from "./upgrade_rule.ts";
 import {
   checkLimitsHold,
   checkRoleShared,
-  EMPTY_POLICY_RULES_WRITE,
   planAddTokenRules,
   roleOfToken,
   rulesOfName,
@@ -97,7 +97,7 @@ export class Tokens {
     const { gate, replica, policy } = this.#options;
     const view = ({ name, check }: { name: string; check: TokenVerifier }): TokenView => ({
       ...tokenView(replica.state, name, check),
-      ...check.isUser && { isUser: true, roles: policy?.rolesOf(name).sort() ?? [] },
+      ...check.isUser && { isUser: true, roles: policy.rolesOf(name).sort() },
     });
     return gate.read(caller, () => ok(TOKENS.all(replica.state).map(view)));
   }
@@ -108,7 +108,7 @@ export class Tokens {
     { name, prefixes = [], readOnly = false, quotaBytes, ...request }: TokenRequest,
     options: AdminOptions = {},
   ): Answer<NewToken> {
-    const { gate, replica, clock, random } = this.#options;
+    const { gate, replica, clock, hash, random } = this.#options;
     const action = { action: "token create", ...options };
     return gate.change(caller, action, async ({ asOf, deadlineAt }) => {
       const invalid = checkNameAndRoles(name, request.roles) ??
@@ -134,7 +134,7 @@ export class Tokens {
       if (!end.ok) return end;
       const keys = [...new Set(prefixes)].map((text) => utf8(text === "*" ? "" : text));
       const quotas = quotaBytes === undefined
-        ? ok(EMPTY_POLICY_RULES_WRITE)
+        ? ok<Write>({ checks: [], mutations: [] })
         : planPrefixQuotas(state, keys, quotaBytes);
       if (!quotas.ok) return quotas;
       // A delayed request must not undo a later change of a quota.
@@ -147,42 +147,33 @@ export class Tokens {
       const id = newTokenId(random);
       const role = roleOfToken(name, id);
       const added = prefixes.length === 0
-        ? ok(EMPTY_POLICY_RULES_WRITE)
-        : planAddTokenRules(this.#options, {
-          role,
-          prefixes,
-          isReadOnly: readOnly,
-        });
+        ? ok([])
+        : planAddTokenRules(this.#options, { role, prefixes, isReadOnly: readOnly });
       if (!added.ok) return added;
       const roles = prefixes.length === 0 ? request.roles : [...request.roles, role];
       const token = newTokenText(id, random);
       const createdAtMs = clock.wallTime();
       const check = { id, createdAtMs, roles, ...end.value, ...saltedHash(token, this.#options) };
-      const checks = [
-        TOKENS.isAt(name, 0),
-        LOGINS.unchanged(state, name),
-        ...added.value.checks,
-        ...quotas.value.checks,
-      ];
+      const checks = [TOKENS.isAt(name, 0), LOGINS.unchanged(state, name), ...quotas.value.checks];
       const mutations = [
         TOKENS.set({ name, check }),
         ...fresh.value,
-        ...added.value.mutations,
+        ...added.value.map((rule) => RULES.set(ruleRecord(hash, rule))),
         ...quotas.value.mutations,
       ];
       if (login !== undefined) mutations.push(LOGINS.delete(name));
       const conflict = (failed: Check) =>
-        [...added.value.checks, ...quotas.value.checks].includes(failed)
+        quotas.value.checks.includes(failed)
           ? OUTDATED_REQUEST_ERROR
           : nameTakenError(replica, name);
       const write = { checks, mutations, conflict };
       const changed = await updateAccess(this.#options, write, { by: caller.name, deadlineAt });
       if (!changed.ok) return changed;
-      const { value: revision } = changed;
-      const { rules } = added.value;
       return ok({
         ...tokenView(state, name, check),
-        ...await this.#change(name, revision, rules),
+        ...await waitUntilApplied(this.#options, changed.value),
+        ...added.value.length > 0 && { rules: added.value.map(ruleText) },
+        ...rulesOfName(this.#options, name),
         token,
       });
     });
@@ -211,15 +202,6 @@ export class Tokens {
       const request = { ...bounds, name, id: byId?.id, by: caller.name, missing };
       return revoke(this.#options, { ...request, kept: keepAdmin ? caller : undefined });
     });
-  }
-
-  async #change(name: string, revision: Revision, rules: readonly string[]): Promise<TokenChange> {
-    return {
-      name,
-      ...await waitUntilApplied(this.#options, revision),
-      ...rules.length > 0 && { rules },
-      ...rulesOfName(this.#options, name),
-    };
   }
 }
 
@@ -269,11 +251,11 @@ export function tokenEnd(
   return ok({ endsAtMs: Math.floor(uncorrectedClusterTimeMs(replica)) + lifetimeMs });
 }
 
-const NAMES = "1 to 64 letters, digits and . _ @ -, the first a letter or a digit";
+export const NAME_RULE = "1 to 64 letters, digits and . _ @ -, the first a letter or a digit";
 
 export function checkNameAndRoles(name: string, roles: readonly string[]): string | null {
-  if (!isTokenOrRoleName(name)) return `The name of a token is ${NAMES}.`;
-  if (!roles.every(isTokenOrRoleName)) return `The name of a role is ${NAMES}.`;
+  if (!isTokenOrRoleName(name)) return `The name of a token is ${NAME_RULE}.`;
+  if (!roles.every(isTokenOrRoleName)) return `The name of a role is ${NAME_RULE}.`;
   const lent = roles.map(checkRoleShared).find(Boolean);
   if (lent) return lent;
   if (new Set(roles).size < roles.length) return "A role is given twice.";

@@ -41,13 +41,10 @@ export function planUpgradeRule(state: KvState, level: number, settings: Setting
  * a first rule would lock all other clients out.
  */
 export async function checkPolicyEnforced(
-  { commands, policy }: {
-    readonly commands: Commands;
-    readonly policy?: PolicyInForce | undefined;
-  },
+  { commands, policy }: { readonly commands: Commands; readonly policy: PolicyInForce },
   deadlineAt: number,
 ): Promise<ServiceError | null> {
-  if (!policy?.isOpenUntilUpgrade) return null;
+  if (!policy.isOpenUntilUpgrade) return null;
   const refused = await commands.checkFeature("identities", deadlineAt);
   return refused === UPGRADE_INCOMPLETE ? STILL_OPEN : refused;
 }

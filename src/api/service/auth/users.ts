@@ -24,7 +24,7 @@ import { updateAccess } from "./audit.ts";
 import { storedCertificates } from "./authority_records.ts";
 import { checkInvitationUsable, LOGINS } from "./login_records.ts";
 import { hasPassword, type Passwords } from "./passwords.ts";
-import { ENFORCEMENT, type PolicyInForce, ruleRecord, RULES } from "./policy_in_force.ts";
+import { ENFORCEMENT, ruleRecord, RULES } from "./policy_in_force.ts";
 import {
   allowsKeys,
   hasAdministrator,
@@ -41,10 +41,9 @@ import { keepNames } from "./names.ts";
 import { planNewCredential } from "./new_credential.ts";
 import { checkPolicyEnforced } from "./upgrade_rule.ts";
 import { TOKENS, type TokenVerifier } from "./token_text.ts";
-import type { Tokens, TokensOptions } from "./tokens.ts";
+import { NAME_RULE, type Tokens, type TokensOptions } from "./tokens.ts";
 
 export type UsersOptions = TokensOptions & {
-  readonly policy: PolicyInForce;
   readonly tokens: Tokens;
   readonly passwords: Passwords;
 };
@@ -257,7 +256,7 @@ export class Users {
   addRole(caller: Caller, role: string): Answer<void> {
     return this.#change(caller, { action: "role add", subject: role }, () => {
       if (role === "") return err(USER_ERRORS.roleEmpty);
-      if (!isTokenOrRoleName(role)) return cannot(`The name of a role is ${ROLE_NAMES}.`);
+      if (!isTokenOrRoleName(role)) return cannot(`The name of a role is ${NAME_RULE}.`);
       // The role root can be granted before it is added.
       const known = role === ROOT ? ROLES.names(this.#state) : this.#roleNames();
       if (known.includes(role)) return err(USER_ERRORS.roleExists);
@@ -440,7 +439,6 @@ export class Users {
 }
 
 const USER_NAMES = "1 to 64 letters, digits and . _ @ : + / = -, not beginning with role: or keva:";
-const ROLE_NAMES = "1 to 64 letters, digits and . _ @ -, the first a letter or a digit";
 
 /** Users may have more characters than tokens, because they also stand for client certificates. */
 export function isUserName(name: string): boolean {
