@@ -8,6 +8,7 @@
 
 import { fromUtf8, utf8 } from "../../base/mod.ts";
 import type { Pauser } from "../service/mod.ts";
+import { JSON_HEADERS, type Response } from "./response.ts";
 
 /** Longer values are written in pieces. It is a multiple of 3, so base64 pieces need no padding. */
 const PIECE_BYTES = 48 * 1024;
@@ -30,19 +31,19 @@ function jsonBytes(name: string, bytes: Uint8Array): Record<string, string> {
 type Fields = Readonly<Record<string, unknown>>;
 type LongField = [name: string, value: Uint8Array | Map<string, unknown>];
 
-/** A JSON object with `fields`, followed by a named array that may be very long. */
-export async function encodeJsonWithLongArray(
+/** Responds with a JSON object of `fields`, followed by a named array that may be very long. */
+export async function jsonResponseWithLongArray(
   turns: Pauser,
   fields: Fields,
   [name, objects]: readonly [string, Iterable<Fields>],
-): Promise<Uint8Array> {
+): Promise<Response> {
   const writer = new JsonWriter(turns).raw(`${JSON.stringify(fields).slice(0, -1)},"${name}":[`);
   let separator = "";
   for (const object of objects) {
     await writer.raw(separator).object(object);
     separator = ",";
   }
-  return await writer.raw("]}\n").finish();
+  return { status: 200, headers: JSON_HEADERS, body: await writer.raw("]}\n").finish() };
 }
 
 export class JsonWriter {

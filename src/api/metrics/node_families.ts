@@ -34,22 +34,22 @@ function stateFamilies({ status, timesDiverged }: NodeMetrics): Family[] {
     gauge(
       "keva_raft_role",
       "1 for the role that this node has now, 0 for the others.",
-      ROLES.map((role) => ({ labels: { role }, value: flag(role === status.role) })),
+      ROLES.map((role) => ({ labels: { role }, value: Number(role === status.role) })),
     ),
     gauge(
       "keva_raft_has_leader",
       "Whether this node knows a leader.",
-      flag(status.leader !== null),
+      Number(status.leader !== null),
     ),
     gauge(
       "keva_in_service",
       "0 while this node is drained, joining or leaving, or its data is wrong or lacks a needed value.",
-      flag(outage === undefined),
+      Number(outage === undefined),
     ),
     gauge(
       "keva_outage_planned",
       "Whether this node is drained, joining or leaving.",
-      flag(status.drained === true || outage?.isPlanned === true),
+      Number(status.drained === true || outage?.isPlanned === true),
     ),
     gauge("keva_level", "The format version that the cluster uses.", status.level),
     gauge("keva_level_max", "The highest format version that this node supports.", status.levelMax),
@@ -61,7 +61,7 @@ function stateFamilies({ status, timesDiverged }: NodeMetrics): Family[] {
     gauge(
       "keva_data_disputed",
       "Whether nodes have different data and no majority has the same.",
-      flag(disputedAt !== undefined),
+      Number(disputedAt !== undefined),
     ),
     gauge("keva_items", "Items in the state machine.", status.items),
     gauge(
@@ -91,7 +91,7 @@ function stateFamilies({ status, timesDiverged }: NodeMetrics): Family[] {
       status.diskSizeBytes,
     ),
     gauge("keva_disk_free_bytes", "Free space for the data directory.", status.diskFreeBytes),
-    gauge("keva_disk_full", "Whether the disk has no room for writes.", flag(status.diskFull)),
+    gauge("keva_disk_full", "Whether the disk has no room for writes.", Number(status.diskFull)),
   ];
 }
 
@@ -121,12 +121,11 @@ function memberFamilies({ status, members: { listed, events } }: NodeMetrics): F
 
 function clockFamilies({ status, clockTimesSet }: NodeMetrics): Family[] {
   const { clusterTimeMs, wallTimeMs } = status;
-  const known = clusterTimeMs !== undefined && wallTimeMs !== undefined;
   return [
     gauge(
       "keva_clock_ahead_seconds",
       "By how much the clock of this machine is ahead of the time by which items expire.",
-      known ? (wallTimeMs - clusterTimeMs) / 1000 : undefined,
+      clusterTimeMs === undefined ? undefined : (wallTimeMs - clusterTimeMs) / 1000,
     ),
     counter(
       "keva_clock_set_total",
@@ -273,7 +272,7 @@ function valueFamilies({ status, values }: NodeMetrics): Family[] {
       "1 if the history reaches no further back because of its `size`, or of `space` on the disk.",
       ["size", "space"].map((cause) => ({
         labels: { cause },
-        value: flag(cause === history?.endedBy),
+        value: Number(cause === history?.endedBy),
       })),
     ),
     // There is at most one series, and its readers can see the name in the status too.
@@ -285,7 +284,7 @@ function valueFamilies({ status, values }: NodeMetrics): Family[] {
     gauge(
       "keva_history_fetching",
       "Whether this node still gets older changes from the others.",
-      flag(history?.isFetching === true),
+      Number(history?.isFetching === true),
     ),
   ];
 }
@@ -330,7 +329,7 @@ function backupFamilies({ status }: NodeMetrics): Family[] {
     gauge(
       "keva_backup_age_seconds",
       "Age of the last valid scheduled backup of the cluster, the same on all nodes.",
-      last && nowMs !== undefined ? Math.max(0, nowMs - last.atMs) / 1000 : undefined,
+      last && Math.max(0, nowMs - last.atMs) / 1000,
     ),
     gauge(
       "keva_backup_interval_seconds",
@@ -350,7 +349,7 @@ function linkFamilies({ links }: NodeMetrics): Family[] {
     gauge(
       "keva_peer_link_up",
       "Whether messages can be sent to a member.",
-      [...links.up].map(([peer, up]) => ({ labels: { peer }, value: flag(up) })),
+      [...links.up].map(([peer, up]) => ({ labels: { peer }, value: Number(up) })),
     ),
     counter(
       "keva_peer_messages_received_total",
@@ -385,7 +384,7 @@ function clientPortFamilies({ status: { connections, certificate } }: NodeMetric
     gauge(
       "keva_http_certificate_self_renewed",
       "Whether the node renews its certificate for clients by itself.",
-      certificate && flag(certificate.isRenewed),
+      certificate && Number(certificate.isRenewed),
     ),
   ];
 }
@@ -420,8 +419,4 @@ function processFamilies(metrics: NodeMetrics): Family[] {
     gauge("process_open_fds", "Open files and sockets.", process.openFiles),
     gauge("process_start_time_seconds", "Start of the node since 1970.", startedAtMs / 1000),
   ];
-}
-
-function flag(value: boolean): number {
-  return value ? 1 : 0;
 }

@@ -5,8 +5,7 @@ import { EMPTY, limits, ok, prefixEnd } from "../../base/mod.ts";
 import { CONFLICT_RULES, KEPT_REASONS } from "../../model/mod.ts";
 import { type KeyOrRange, parseJob, type Version } from "../service/mod.ts";
 import { defineRoute, jsonRoute, type Parsed } from "../http/define_route.ts";
-import { encodeJsonWithLongArray } from "../http/json_bytes.ts";
-import { JSON_HEADERS } from "../http/response.ts";
+import { jsonResponseWithLongArray } from "../http/json_bytes.ts";
 import {
   json,
   KEY_ERRORS,
@@ -136,8 +135,7 @@ const changesRoute = defineRoute({
       ...item && versionFields(item, values && !change.withheld),
     }));
     const head = { since: answer.value.since, next, partial: answer.value.isPartial || undefined };
-    const body = await encodeJsonWithLongArray(service.turnsOf(caller), head, ["changes", changes]);
-    return ok({ status: 200, headers: JSON_HEADERS, body });
+    return ok(await jsonResponseWithLongArray(service.turnsOf(caller), head, ["changes", changes]));
   },
 });
 
@@ -197,8 +195,7 @@ const differencesRoute = defineRoute({
     }));
     const head = { ...revisions, ...nextField(next), partial: isPartial || undefined };
     const turns = service.turnsOf(caller);
-    const body = await encodeJsonWithLongArray(turns, head, ["differences", objects]);
-    return ok({ status: 200, headers: JSON_HEADERS, body });
+    return ok(await jsonResponseWithLongArray(turns, head, ["differences", objects]));
   },
 });
 

@@ -6,15 +6,16 @@
 import * as z from "zod";
 import { err, formatLeaseId, ok, type Result } from "../../base/mod.ts";
 import { isJsonType, kindOf } from "../../model/mod.ts";
-import type {
-  Caller,
-  Consistency,
-  Item,
-  ReadAnswer,
-  RevisionReadOptions,
-  Service,
-  WriteAnswer,
-  WriteOptions,
+import {
+  type Caller,
+  conditionFailed,
+  type Consistency,
+  type Item,
+  type ReadAnswer,
+  type RevisionReadOptions,
+  type Service,
+  type WriteAnswer,
+  type WriteOptions,
 } from "../service/mod.ts";
 import { conditionHeaders, entityTag, matchesRevision, writeConditions } from "./conditions.ts";
 import { parseParameters } from "../http/define_route.ts";
@@ -250,10 +251,7 @@ function itemResponse(
 ): Response {
   const revision = item === null ? 0 : item.revision;
   if (ifMatch !== null && (item === null || !matchesRevision(ifMatch, revision, false))) {
-    const detail = item === null
-      ? "There is no item under this key."
-      : `The item under this key has revision ${revision}.`;
-    return problemResponse({ ...refusal("conditionFailed", detail), revision });
+    return problemResponse(conditionFailed(revision));
   }
   if (item === null) return missingResponse(missingStatus, consistency);
   const headers = {

@@ -6,8 +6,8 @@ import { type Lease, REFUSALS } from "../service/mod.ts";
 import type { Lease as LeaseJson } from "../../model/wire/mod.ts";
 import { defineRoute, jsonRoute, mapOk } from "../http/define_route.ts";
 import { idempotencyHeader } from "../http/idempotency.ts";
-import { encodeJsonWithLongArray } from "../http/json_bytes.ts";
-import { JSON_HEADERS, jsonResponse, REPLAYED_HEADER } from "../http/response.ts";
+import { jsonResponseWithLongArray } from "../http/json_bytes.ts";
+import { jsonResponse, REPLAYED_HEADER } from "../http/response.ts";
 import {
   ADMIN_CHANGE_ERRORS,
   IDEMPOTENCY_ERRORS,
@@ -95,11 +95,8 @@ export const leaseRoutes: readonly Route[] = [
       const ownerOf = service.leases.visibleOwner(caller);
       const all = leases.values().map((lease) => ({ ...fieldsOf(lease), owner: ownerOf(lease) }))
         .filter(({ owner }) => query.owner === undefined || owner === query.owner);
-      const body = await encodeJsonWithLongArray(service.turnsOf(caller), { revision }, [
-        "leases",
-        all,
-      ]);
-      return ok({ status: 200, headers: JSON_HEADERS, body });
+      const turns = service.turnsOf(caller);
+      return ok(await jsonResponseWithLongArray(turns, { revision }, ["leases", all]));
     },
   }),
   jsonRoute({
@@ -160,8 +157,7 @@ export const leaseRoutes: readonly Route[] = [
       };
       if (!withKeys) return ok(jsonResponse(fields));
       const items = lease.keys.map((key) => ({ key }));
-      const body = await encodeJsonWithLongArray(service.turnsOf(caller), fields, ["items", items]);
-      return ok({ status: 200, headers: JSON_HEADERS, body });
+      return ok(await jsonResponseWithLongArray(service.turnsOf(caller), fields, ["items", items]));
     },
   }),
   jsonRoute({

@@ -9,8 +9,8 @@ import type { Pauser, StepResult, TransactAnswer } from "../service/mod.ts";
 import { defineRoute } from "../http/define_route.ts";
 import { refusal } from "../http/errors.ts";
 import { idempotencyHeader } from "../http/idempotency.ts";
-import { encodeJsonWithLongArray } from "../http/json_bytes.ts";
-import { JSON_HEADERS, REPLAYED_HEADER, type Response } from "../http/response.ts";
+import { jsonResponseWithLongArray } from "../http/json_bytes.ts";
+import { REPLAYED_HEADER, type Response } from "../http/response.ts";
 import {
   IDEMPOTENCY_ERRORS,
   json,
@@ -106,13 +106,16 @@ async function transactionResponse(
 ): Promise<Response> {
   const branch = failedCheck === null ? { branch: "then" } : { branch: "else", failedCheck };
   const fields = { done: "true", revision, ...branch };
-  const body = await encodeJsonWithLongArray(turns, fields, ["results", results.map(fieldsOf)]);
+  const response = await jsonResponseWithLongArray(turns, fields, [
+    "results",
+    results.map(fieldsOf),
+  ]);
   const headers = {
-    ...JSON_HEADERS,
+    ...response.headers,
     "Keva-Revision": String(revision),
     ...replayed === true && { [REPLAYED_HEADER]: "true" },
   };
-  return { status: 200, headers, body };
+  return { ...response, headers };
 }
 
 function fieldsOf(result: StepResult): Record<string, unknown> {

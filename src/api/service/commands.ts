@@ -76,13 +76,13 @@ const HAND_OVER_MS = 500;
 const QUEUED_BYTES_MIN = 2 * 1024;
 
 export class Commands {
+  readonly timeoutMs: number;
   readonly timeoutMsMax: number;
   readonly scheduler: Scheduler;
   readonly writes: WriteQueue;
   readonly #access: Access;
   readonly #replica: Replica;
   readonly #clock: Clock;
-  readonly #timeoutMs: number;
   #acknowledged: Revision = 0;
   #hasCaughtUp = false;
 
@@ -94,7 +94,7 @@ export class Commands {
     this.#access = access;
     this.#replica = replica;
     this.#clock = clock;
-    this.#timeoutMs = requestTimeoutMs;
+    this.timeoutMs = requestTimeoutMs;
     this.timeoutMsMax = Math.max(requestTimeoutMs, limits.requestTimeoutMsMax);
   }
 
@@ -108,7 +108,7 @@ export class Commands {
 
   /** When a request that begins now times out, on the scale of `Clock.now()`. */
   deadline(options: RequestOptions = {}): number {
-    return this.#clock.now() + Math.min(options.timeoutMs ?? this.#timeoutMs, this.timeoutMsMax);
+    return this.#clock.now() + Math.min(options.timeoutMs ?? this.timeoutMs, this.timeoutMsMax);
   }
 
   /** Copies `options`, with the timeout set to the time that is left until `deadlineAt`. */

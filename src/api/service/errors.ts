@@ -123,6 +123,14 @@ export function refusal(code: ErrorCode, detail: string): ServiceError {
   return { code, effect: "none", detail };
 }
 
+/** The error for a condition that the item with this revision does not meet; 0 means no item. */
+export function conditionFailed(revision: Revision): ServiceError {
+  const detail = revision === 0
+    ? "There is no item under this key."
+    : `The item under this key has revision ${revision}.`;
+  return { ...refusal("conditionFailed", detail), revision };
+}
+
 export const UPGRADE_INCOMPLETE = refusal(
   "upgradeIncomplete",
   'Nodes of the older version cannot apply this write; run "keva upgrade finish".',

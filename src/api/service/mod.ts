@@ -44,6 +44,7 @@ export {
 } from "./access.ts";
 export { Administration } from "./admin/administration.ts";
 export {
+  conditionFailed,
   type ErrorCode,
   OVERTAKEN,
   refusal,

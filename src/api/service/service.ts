@@ -48,7 +48,14 @@ import { Users } from "./auth/users.ts";
 import { Policies, type PoliciesOptions } from "./auth/policies.ts";
 import { Tokens, type TokensOptions } from "./auth/tokens.ts";
 import { callerScopedIdempotencyKey, Commands, isOfFormerHolder } from "./commands.ts";
-import { type Answer, readFailure, refusal, REFUSALS, type ServiceError } from "./errors.ts";
+import {
+  type Answer,
+  conditionFailed,
+  readFailure,
+  refusal,
+  REFUSALS,
+  type ServiceError,
+} from "./errors.ts";
 import { HistoryService } from "./history/history_service.ts";
 import { KeyWatch } from "./watch/key_watch.ts";
 import { LeaseService } from "./kv/leases.ts";
@@ -179,7 +186,7 @@ export class Service {
     this.valueBytesMax = options.valueBytesMax ?? limits.valueBytesMax;
     this.transactionOperationsMax = options.transactionOperationsMax ??
       limits.transactionOperationsMax;
-    this.requestTimeoutMs = options.requestTimeoutMs ?? limits.requestTimeoutMs;
+    this.requestTimeoutMs = commands.timeoutMs;
     this.requestTimeoutMsMax = commands.timeoutMsMax;
     this.scheduler = commands.scheduler;
     const parts = {
@@ -727,11 +734,4 @@ function checksOf(key: Uint8Array, conditions: WriteConditions): Check[] {
   if (exists === true) checks.push({ kind: "exists", key });
   if (exists === false) checks.push({ kind: "revision", key, revision: 0 });
   return checks;
-}
-
-function conditionFailed(revision: number): ServiceError {
-  const detail = revision === 0
-    ? "There is no item under this key."
-    : `The item under this key has revision ${revision}.`;
-  return { ...refusal("conditionFailed", detail), revision };
 }

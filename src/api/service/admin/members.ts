@@ -24,7 +24,7 @@ import type {
   NodeStatus,
   Removal,
 } from "../../../model/wire/mod.ts";
-import type { Caller } from "../access.ts";
+import { type Caller, checkIdentity } from "../access.ts";
 import type { AdminAction, AdminDependencies, AdminOptions } from "../admin_gate.ts";
 import { findInviterCredential } from "../auth/authors.ts";
 import { type Answer, readFailure, refusal, type ServiceError, writeFailure } from "../errors.ts";
@@ -79,10 +79,8 @@ export class MemberService {
    */
   overview(caller: Caller): Result<Overview, ServiceError> {
     const { access, replica } = this.#options;
-    const known = access.readable(caller, "read");
-    if (!known.ok) return known;
-    const outage = this.#checkOutage();
-    if (outage !== null) return err(outage);
+    const refused = checkIdentity(access, caller) ?? this.#checkOutage();
+    if (refused !== null) return err(refused);
     const sizeBytes = replica.state.usedBytes;
     const { leader, commit, applied } = replica.status();
     return ok({ members: replica.memberList().members, leader, commit, applied, sizeBytes });
@@ -110,10 +108,8 @@ export class MemberService {
   /** The members that serve clients now. Any authenticated caller may ask, to find a node. */
   async servers(caller: Caller): Answer<Server[]> {
     const { access, clusterView } = this.#options;
-    const known = access.readable(caller, "read");
-    if (!known.ok) return known;
-    const outage = this.#checkOutage();
-    if (outage !== null) return err(outage);
+    const refused = checkIdentity(access, caller) ?? this.#checkOutage();
+    if (refused !== null) return err(refused);
     const { members } = await clusterView();
     const leader = leaderAmong(members);
     const voters = members.filter(({ isVoter }) => isVoter);

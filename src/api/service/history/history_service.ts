@@ -19,7 +19,7 @@ import {
   type StoredItem,
   withValue,
 } from "../../../state/kv/mod.ts";
-import { type Access, type Caller, PermissionCheck } from "../access.ts";
+import { type Access, type Caller, checkIdentity, PermissionCheck } from "../access.ts";
 import {
   type Answer,
   readFailure,
@@ -257,8 +257,8 @@ export class HistoryService {
   /** What a client needs to know before a write that it may want to undo. */
   room(caller: Caller, prefix?: Uint8Array): Result<HistoryRoom, ServiceError> {
     const { access, replica } = this.#options;
-    const readable = access.readable(caller, "read");
-    if (!readable.ok) return readable;
+    const refused = checkIdentity(access, caller);
+    if (refused !== null) return err(refused);
     const { allowance, bytesMax, sizeBytes, floor: oldestRevision } = replica.state.history;
     const isDiskShort = allowance.spareDiskBytes < 0;
     const diskBytes = Math.floor(

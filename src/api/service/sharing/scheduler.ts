@@ -7,7 +7,14 @@
  * backlog of unsent answers ends when their clients have read them or have stopped reading.
  */
 
-import { type Account, BoundedQueue, type Clock, limits, Pool } from "../../../base/mod.ts";
+import {
+  type Account,
+  BoundedQueue,
+  type Clock,
+  endOfTurn,
+  limits,
+  Pool,
+} from "../../../base/mod.ts";
 import { refusal, type ServiceError } from "../errors.ts";
 import { type Demand, Throttle } from "./throttle.ts";
 
@@ -298,7 +305,7 @@ export class Scheduler {
       const queues = this.#step(startAt);
       if (queues === undefined) break;
       // The waiters run before this resolves, so the time until then is theirs.
-      await new Promise<void>((resolve) => clock.soon(resolve));
+      await endOfTurn(clock);
       const stepMs = clock.now() - startAt;
       queues.spentMs += Math.max(stepMs, STEP_MS_MIN);
       queues.stepSize = stepMs < STEP_MS
