@@ -82,9 +82,7 @@ export function crc32Of(hash: Hash, pieces: readonly Uint8Array[], seed = 0): nu
 }
 
 export function hex(bytes: Uint8Array): string {
-  let text = "";
-  for (const byte of bytes) text += byte.toString(16).padStart(2, "0");
-  return text;
+  return bytes.toHex();
 }
 
 /**

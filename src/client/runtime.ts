@@ -78,10 +78,8 @@ export function isError(value: unknown): value is Error {
   return value instanceof Error || Object.prototype.toString.call(value) === "[object Error]";
 }
 
-export async function builtIn<Name extends keyof Modules>(name: Name): Promise<Modules[Name]> {
-  const host = (globalThis as Runtime).process;
-  if (host === undefined) throw new Error("files need Node, Deno or Bun");
-  // Node has this function from 20.16 and 22.3 on.
-  return host.getBuiltinModule?.(name) as Modules[Name] | undefined ??
-    await import(/* webpackIgnore: true */ /* @vite-ignore */ name);
+export function builtIn<Name extends keyof Modules>(name: Name): Modules[Name] {
+  const module = (globalThis as Runtime).process?.getBuiltinModule?.(name);
+  if (module === undefined) throw new Error("files need Node, Deno or Bun");
+  return module as Modules[Name];
 }

@@ -1,6 +1,6 @@
 /** The rules of a revert that nodes, the command line and the web UI share. */
 
-import { hex, latin1Text } from "../base/mod.ts";
+import { latin1Text } from "../base/mod.ts";
 
 export const KEPT_REASONS = ["lock", "leaseEnded", "leased", "expired"] as const;
 export type KeptReason = typeof KEPT_REASONS[number];
@@ -63,5 +63,5 @@ export function isRunRecord(key: Uint8Array): boolean {
 
 /** Makes a job from four random bytes. Neither all zeros nor all ones is a job. */
 export function jobFrom(random: Uint8Array): string {
-  return hex(random.map((byte, at) => at === 0 ? byte % 254 + 1 : byte));
+  return random.map((byte, at) => at === 0 ? byte % 254 + 1 : byte).toHex();
 }

@@ -25,7 +25,7 @@ export function credentialsInFiles(files: CredentialFiles): CredentialSource[] {
     const [ca, cert, key] = await Promise.all([caFile, certFile, keyFile].map(readText));
     if (ca === undefined && cert === undefined) return {};
     const text = [ca, cert, key].join();
-    if (last?.text !== text) last = { text, tls: await checkedTls({ ca, cert, key }, files) };
+    if (last?.text !== text) last = { text, tls: checkedTls({ ca, cert, key }, files) };
     return last.tls;
   };
   return [async () => ({ token: await readText(tokenFile) }), readTls];
@@ -33,18 +33,15 @@ export function credentialsInFiles(files: CredentialFiles): CredentialSource[] {
 
 async function readText(path: string | undefined): Promise<string | undefined> {
   if (path === undefined) return undefined;
-  const { readFile } = await builtIn("node:fs/promises");
+  const { readFile } = builtIn("node:fs/promises");
   const text = (await readFile(path, "utf8")).trim();
   if (text === "") throw new Error(`${path} is empty`);
   return text;
 }
 
-async function checkedTls(
-  texts: TlsTexts,
-  { caFile, certFile, keyFile }: CredentialFiles,
-): Promise<Credentials> {
+function checkedTls(texts: TlsTexts, { caFile, certFile, keyFile }: CredentialFiles): Credentials {
   const { ca, cert, key = "" } = texts;
-  const { X509Certificate, createPublicKey } = await builtIn("node:crypto");
+  const { X509Certificate, createPublicKey } = builtIn("node:crypto");
   const parse = (pem: string) =>
     (pem.match(CERTIFICATE) ?? [pem]).map((block) => new X509Certificate(block));
   if (ca !== undefined) naming(caFile, () => parse(ca));
@@ -57,7 +54,7 @@ async function checkedTls(
       if (derived !== certified) throw new Error("the key is not that of the certificate");
     });
   }
-  return { fetch: await fetchWithTls(texts), subject: own?.subject };
+  return { fetch: fetchWithTls(texts), subject: own?.subject };
 }
 
 function naming<T>(path: string | undefined, parse: () => T): T {

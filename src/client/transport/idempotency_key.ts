@@ -1,9 +1,7 @@
 /** Names a write, so that the cluster applies it once however often it is sent. */
 
-import { hex } from "../../base/mod.ts";
-
 const RANDOM_KEY_BYTES = 16;
 
 export function randomKey(): string {
-  return hex(crypto.getRandomValues(new Uint8Array(RANDOM_KEY_BYTES)));
+  return crypto.getRandomValues(new Uint8Array(RANDOM_KEY_BYTES)).toHex();
 }

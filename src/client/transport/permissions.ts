@@ -1,6 +1,5 @@
 /** Compares the permissions that a node reports for a caller. */
 
-import { hex } from "../../base/mod.ts";
 import type { OwnPermissions } from "../../model/wire/mod.ts";
 
 export function includesAll(outer: OwnPermissions, inner: OwnPermissions): boolean {
@@ -15,7 +14,7 @@ export function seesAll(outer: OwnPermissions, inner: OwnPermissions): boolean {
 /** The permissions to see keys that begin with `prefix`. */
 export function under(prefix: Uint8Array, all: OwnPermissions): OwnPermissions {
   // In hex, every key with the prefix sorts before the prefix followed by "g".
-  const [first, limit] = [hex(prefix), `${hex(prefix)}g`];
+  const [first, limit] = [prefix.toHex(), `${prefix.toHex()}g`];
   const clip = (ranges: OwnPermissions["read"]) =>
     ranges.map(({ start, end }) => ({
       start: start > first ? start : first,

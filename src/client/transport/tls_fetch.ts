@@ -15,7 +15,7 @@ const IDLE_MS_MAX = 15_000;
 const BETWEEN_HANDSHAKES_MS = 2;
 const STATUSES_WITHOUT_BODY = [204, 205, 304];
 
-export async function fetchWithTls({ ca, cert, key }: TlsTexts): Promise<typeof fetch> {
+export function fetchWithTls({ ca, cert, key }: TlsTexts): typeof fetch {
   const caCerts = ca === undefined ? [] : [ca];
   const client = (globalThis as Runtime).Deno?.createHttpClient({
     caCerts,
@@ -23,17 +23,17 @@ export async function fetchWithTls({ ca, cert, key }: TlsTexts): Promise<typeof 
     key,
     poolIdleTimeout: IDLE_MS_MAX,
   });
-  if (client === undefined && !isBun()) return await httpsFetch({ ca, cert, key });
+  if (client === undefined && !isBun()) return httpsFetch({ ca, cert, key });
   const settings: object = isBun() ? { tls: { ca, cert, key } } : { client };
   return (input, init) => fetch(input, { ...init, ...settings });
 }
 
 /** As much of `fetch` as the client uses, because that of Node takes no TLS settings. */
-async function httpsFetch(tls: TlsTexts): Promise<typeof fetch> {
-  const { Agent, request } = await builtIn("node:https");
+function httpsFetch(tls: TlsTexts): typeof fetch {
+  const { Agent, request } = builtIn("node:https");
   // The global timers stand still in tests that fake them.
-  const timers = await builtIn("node:timers");
-  const secureContext = (await builtIn("node:tls")).createSecureContext(tls);
+  const timers = builtIn("node:timers");
+  const secureContext = builtIn("node:tls").createSecureContext(tls);
   const settings = { secureContext, keepAlive: true, timeout: IDLE_MS_MAX, maxCachedSessions: 0 };
   const pools = new Map<string, ConnectionPool>();
   return async (input, init = {}) => {

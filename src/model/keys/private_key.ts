@@ -3,7 +3,7 @@
  * which it can read too. In memory, a private key is its 32-byte seed.
  */
 
-import { concat, err, hex, ok, parsePem, pemText, type Result } from "../../base/mod.ts";
+import { concat, err, ok, parsePem, pemText, type Result } from "../../base/mod.ts";
 import { ED25519, KEY_BYTES, SshReader } from "./ssh_wire.ts";
 
 /** The size limit for a file with a private key. */
@@ -35,7 +35,7 @@ const ENCRYPTED = "the key has a passphrase, which a node cannot ask for; " +
   `remove it with "ssh-keygen -p"`;
 
 function fromPkcs8(bytes: Uint8Array): Result<Uint8Array, string> {
-  const seed = PKCS8.exec(hex(bytes))?.[1];
+  const seed = PKCS8.exec(bytes.toHex())?.[1];
   return seed === undefined ? err(OTHER_KIND) : ok(Uint8Array.fromHex(seed));
 }
 

@@ -1,6 +1,6 @@
 /** The life of a replica: it waits, founds or joins, runs its node, and rejoins if removed. */
 
-import { err, hex, type Listener, NetworkError, ok, type Result, sleep } from "../../base/mod.ts";
+import { err, type Listener, NetworkError, ok, type Result, sleep } from "../../base/mod.ts";
 import type { Node } from "../../node/mod.ts";
 import { AutopilotRpcChannel } from "./channel.ts";
 import { answerFoundingRequest, type AutopilotParts, requestFoundingConsent } from "./founding.ts";
@@ -38,7 +38,7 @@ export class Autopilot {
       channel: new AutopilotRpcChannel(options),
       volume: new Volume(options),
     };
-    this.#process = hex(options.ports.random.bytes(PROCESS_BYTES));
+    this.#process = options.ports.random.bytes(PROCESS_BYTES).toHex();
   }
 
   /**

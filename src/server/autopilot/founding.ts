@@ -11,7 +11,7 @@
  * found a cluster while the two with data are cut off.
  */
 
-import { err, hex, listText, type Result } from "../../base/mod.ts";
+import { err, listText, type Result } from "../../base/mod.ts";
 import type { AutopilotRpcChannel } from "./channel.ts";
 import { type Answer, type FoundingRequest, refusal } from "./messages.ts";
 import type { AutopilotOptions } from "./options.ts";
@@ -42,7 +42,7 @@ export async function requestFoundingConsent(
   if (reason !== null) return err(reason);
   const [first, ...others] = initialMembers;
   if (self !== first) return err(`${first} has not bootstrapped the cluster yet; see its log`);
-  const claim = volume.state.promise || hex(random.bytes(CLAIM_BYTES));
+  const claim = volume.state.promise || random.bytes(CLAIM_BYTES).toHex();
   const stored = await volume.update({ promise: claim });
   if (!stored.ok) return stored;
   const request = { kind: "claim", claim, initialMembers } as const;

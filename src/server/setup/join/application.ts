@@ -7,7 +7,6 @@
 import {
   type Address,
   err,
-  hex,
   hostAndPort,
   limits,
   listenFailureText,
@@ -270,7 +269,7 @@ async function ask(
     const reason = printableText(message.reason);
     return err({ reason, isFinal: true, isSent: true, conflict: message.what });
   }
-  const own = { id: self.id, directory: hex(self.directory) };
+  const own = { id: self.id, directory: self.directory.toHex() };
   if (message?.kind === "admission" && hasMember(message.registry, own)) {
     return ok(message.registry);
   }

@@ -1,6 +1,6 @@
 /** Compares the logs of stopped nodes, as `node/integrity/forks.ts` does for nodes that meet. */
 
-import { type Hash, hex } from "../../../base/mod.ts";
+import type { Hash } from "../../../base/mod.ts";
 import {
   decodeMembership,
   encodeMembership,
@@ -58,7 +58,7 @@ export function summarizeRaftLog(
     // The log of a node that joined later begins with an empty membership, which is left out.
     memberships: [{ index: base, membership: snapshot.membership }, ...changes]
       .filter(({ membership }) => membership.voters.length > 0)
-      .map(({ index, membership }) => ({ index, members: hex(encodeMembership(membership)) })),
+      .map(({ index, membership }) => ({ index, members: encodeMembership(membership).toHex() })),
     registryRevision,
   };
 }

@@ -9,7 +9,7 @@
  * members goes first, because the other one comes from an older copy.
  */
 
-import { bytesEqual, err, hex, ok, type Result } from "../../../base/mod.ts";
+import { bytesEqual, err, ok, type Result } from "../../../base/mod.ts";
 import {
   describeUnreadable,
   type KvState,
@@ -239,7 +239,7 @@ export function openRecovery(
       if (opened.some(({ log }) => log.commit > used.last.index)) return false;
       const lacking = missingIn(trusted, directory).length;
       if (2 * lacking !== voters.length) return lacking < majority(voters.length);
-      const registry = storedRegistry(state, hex(cluster));
+      const registry = storedRegistry(state, cluster.toHex());
       return voters.length > 0 && (registry === null || !hasChangedMembers(registry));
     },
     isNamed: (name) => {
@@ -354,7 +354,7 @@ function describe(
     epoch: salvage?.hasIdentity === false ? undefined : identity.epoch,
     origin: registry?.ok ? registry.value.origin : undefined,
     originOfVoters: deriveUniqueClusterId(place.hash, latestMembership(directory)),
-    id: hex(identity.directory),
+    id: identity.directory.toHex(),
     voters: latestMembership(directory).voters.map(({ directory }) => directory).filter(Boolean),
     log: summarizeRaftLog(directory.recovered, {
       hash: place.hash,

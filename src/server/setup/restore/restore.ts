@@ -11,7 +11,7 @@ import {
   readBackup,
   type RestorableBackup,
 } from "../../../storage/backup/mod.ts";
-import { ByteWriter, err, type Hash, hex, ok, type Result } from "../../../base/mod.ts";
+import { ByteWriter, err, type Hash, ok, type Result } from "../../../base/mod.ts";
 import {
   CERTIFICATE_RECORD_PREFIX,
   encodeRegistry,
@@ -93,7 +93,9 @@ export async function restoreNode(
       pause,
     });
     const oldRegistry = () =>
-      snapshotData.records ? storedRegistry(snapshotData.records, hex(reader.head.cluster)) : null;
+      snapshotData.records
+        ? storedRegistry(snapshotData.records, reader.head.cluster.toHex())
+        : null;
     const restored = await restoreDataDirectory(place, {
       ref,
       level: reader.head.level,
@@ -133,7 +135,7 @@ function roleOf(
   }
   const id = random.bytes(ID_BYTES);
   const registry = encodeRegistry(
-    registryUntilReadmitted(old, { id: self, directory: hex(id) }, options),
+    registryUntilReadmitted(old, { id: self, directory: id.toHex() }, options),
   );
   return ok({ kind: "joiner", joined: { id, registry } });
 }
