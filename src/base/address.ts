@@ -22,6 +22,11 @@ export function parseHost(text: string): string | null {
   return name.length <= NAME_LENGTH_MAX && labels.every((label) => LABEL.test(label)) ? text : null;
 }
 
+/** Whether a valid `host` is an IP address, and no name. */
+export function isIpAddress(host: string): boolean {
+  return /:|^[\d.]+$/.test(host);
+}
+
 /** Accepts only four decimal numbers, the notation to which URL parsers convert all others. */
 function isIpv4(text: string): boolean {
   return /^[\d.]+$/.test(text) && parsedHost(text) === text;

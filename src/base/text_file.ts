@@ -1,6 +1,7 @@
 /** Reads text that people have saved: UTF-8, or UTF-16 with a byte order mark. */
 
 import { getBOMEncoding } from "@exodus/bytes/encoding-lite.js";
+import { type Disk, DiskError } from "./ports.ts";
 import { err, ok, type Result } from "./result.ts";
 
 /** It would pass as UTF-8. Other zero bytes are allowed, because a `.env` export may have them. */
@@ -10,6 +11,22 @@ const UNMARKED_UTF16 = /^.?\0|\0\n\0/s;
 export function decodeTextFile(bytes: Uint8Array): Result<string, string> {
   const text = decodePart(decoderFor(bytes), bytes, { line: 1, isLast: true });
   return text.ok ? ok(text.value.replace(/\r\n?/g, "\n")) : text;
+}
+
+/** Reads and decodes a file. An error begins with the path, and says `ifMissing` if there is none. */
+export function readSavedText(
+  disk: Pick<Disk, "read">,
+  path: string,
+  { bytesMax, ifMissing }: { readonly bytesMax: number; readonly ifMissing: string },
+): Result<string, string> {
+  try {
+    const text = decodeTextFile(disk.read(path, bytesMax));
+    return text.ok ? text : err(`${path}: ${text.error}`);
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    const reason = error.code === "missing" ? ifMissing : `it cannot be read: ${error.reason}`;
+    return err(`${path}: ${reason}`);
+  }
 }
 
 /** `beginning` must have the first three bytes of the text. */

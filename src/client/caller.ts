@@ -6,7 +6,7 @@ import { type CredentialFiles, credentialsInFiles } from "./transport/credential
 import { type CredentialSource, CredentialStore } from "./transport/credentials.ts";
 import { TokenReplacement } from "./transport/token_replacement.ts";
 import { parseEndpoint } from "./transport/endpoint.ts";
-import { KevaError } from "./error.ts";
+import { invalidArgument, KevaError } from "./error.ts";
 import { json } from "./transport/json_answer.ts";
 import { EndpointSelector } from "./transport/node_order.ts";
 import { type Answer, type Fetch, type Request, Transport } from "./transport/transport.ts";
@@ -108,10 +108,7 @@ function credentialStoreFor(options: KevaClientOptions): CredentialStore {
     "credentials excludes tokenFile, caFile and certFile": hasFiles && credentials !== undefined,
     "keyFile needs certFile": keyFile !== undefined && certFile === undefined,
   }).find(([, isWrong]) => isWrong) ?? [];
-  if (message !== undefined) {
-    const next = "Correct the options of KevaClient.";
-    throw new KevaError({ code: "parameterInvalid", effect: "none", message, next });
-  }
+  if (message !== undefined) throw invalidArgument(message, "Correct the options of KevaClient.");
   const sources = hasFiles ? credentialsInFiles(options) : [credentials ?? []].flat();
   const fixed = { token, fetch: options.fetch ?? fetch };
   return new CredentialStore(fixed, { sources, onError: options.onCredentialsError });

@@ -6,6 +6,7 @@
 import {
   DiskError,
   err,
+  ignoreDiskError,
   latin1Text,
   type Log,
   ok,
@@ -105,12 +106,8 @@ export class AuthorityFiles {
 
   /** The text of `ca.pem`, or an empty string if the file cannot be read. */
   #readPem(): string {
-    try {
-      return latin1Text(this.#place.disk.read(this.#pemPath, PEM_BYTES_MAX));
-    } catch (error) {
-      if (error instanceof DiskError) return "";
-      throw error;
-    }
+    return ignoreDiskError(() => latin1Text(this.#place.disk.read(this.#pemPath, PEM_BYTES_MAX))) ??
+      "";
   }
 
   get #pemPath(): string {

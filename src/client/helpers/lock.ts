@@ -11,7 +11,7 @@
 import { bytesEqual, concat, latin1Text, printedKey, utf8 } from "../../base/mod.ts";
 import { isLockKey, isRunRecord } from "../../model/mod.ts";
 import { Deadline, pause, TIMER_MS_MAX } from "../deadline.ts";
-import { KevaError, refusePartial } from "../error.ts";
+import { invalidArgument, KevaError, refusePartial } from "../error.ts";
 import { Interruption } from "../requests/interruption.ts";
 import { LeaseKeeper, leaseLostError, type LeaseRenewer, Stopwatch } from "./kept_lease.ts";
 import { CALL, checked } from "../options.ts";
@@ -64,7 +64,7 @@ export async function acquireLock(
   const prefix = prefixOf(name);
   if (!(options.ttlMs - (options.noticeMs ?? 0) >= USABLE_MS_MIN)) {
     const message = `ttlMs must be at least ${USABLE_MS_MIN} ms more than noticeMs`;
-    throw new KevaError({ code: "parameterInvalid", effect: "none", message, next: "Raise it." });
+    throw invalidArgument(message, "Raise it.");
   }
   const { signal, waitMs = Infinity } = options;
   const deadline = new Deadline(waitMs, signal);

@@ -33,8 +33,8 @@ export class Permissions {
   readonly #rows: readonly CasbinRow[];
   /** The rules in Casbin's form, grouped by the name or role that they apply to. */
   readonly #rowsOf: Rows;
-  /** The roles that rules give to each name, written as `role:NAME`. */
-  readonly #rolesOf: ReadonlyMap<string, readonly string[]>;
+  /** The rules that give roles to each name. */
+  readonly #rolesOf: ReadonlyMap<string, readonly { readonly role: string }[]>;
   /** Caches permissions by the set of subjects, because many callers have the same roles. */
   readonly #known = new Map<string, CallerPermissions>();
   /** Caches permissions by the caller object, which most requests reuse. */
@@ -56,14 +56,7 @@ export class Permissions {
     this.#upgradedAt = upgradedAt;
     this.#rows = casbinRowsOf(rules);
     this.#rowsOf = Map.groupBy(this.#rows, ([subject]) => subject);
-    const rolesOf = new Map<string, string[]>();
-    for (const rule of rules) {
-      if (rule.kind !== "role") continue;
-      const roles = rolesOf.get(rule.name);
-      if (roles === undefined) rolesOf.set(rule.name, [roleSubject(rule.role)]);
-      else roles.push(roleSubject(rule.role));
-    }
-    this.#rolesOf = rolesOf;
+    this.#rolesOf = Map.groupBy(rules.filter((rule) => rule.kind === "role"), ({ name }) => name);
   }
 
   of(who: CallerNameAndRoles): CallerPermissions {
@@ -112,7 +105,9 @@ export class Permissions {
   /** Those of the caller's name and roles that have rules, sorted and without duplicates. */
   #subjectsOf({ name, roles, since = Infinity }: CallerNameAndRoles): string[] {
     // A name that is not in canonical spelling is ignored, as it could be mistaken for a role.
-    const own = name !== null && isCallerName(name) ? [name, ...this.#rolesOf.get(name) ?? []] : [];
+    const own = name !== null && isCallerName(name)
+      ? [name, ...this.#rolesOf.get(name)?.map(({ role }) => roleSubject(role)) ?? []]
+      : [];
     const all = new Set([...own, ...roles.filter(isTokenOrRoleName).map(roleSubject)]);
     if (since < this.#upgradedAt && !this.#revoked.has(name ?? "")) all.add(UPGRADE_RULE.subject);
     return [...all].filter((subject) => this.#rowsOf.has(subject)).sort();

@@ -3,15 +3,7 @@
  * a first line that contains column names, as in spreadsheets.
  */
 
-import {
-  decodeTextFile,
-  type Disk,
-  DiskError,
-  err,
-  limits,
-  ok,
-  type Result,
-} from "../../base/mod.ts";
+import { type Disk, err, limits, ok, readSavedText, type Result } from "../../base/mod.ts";
 import { parseRule, type Rule, ruleFields, ruleText, UPGRADE_RULE } from "./rule.ts";
 
 /** A rule and where it was defined, such as `policy.csv:3`. */
@@ -60,7 +52,10 @@ export function readPolicyFiles(
 ): Result<RuleWithLocation[], string> {
   const rules: RuleWithLocation[] = [];
   for (const path of paths) {
-    const text = readText(disk, path);
+    const text = readSavedText(disk, path, {
+      bytesMax: limits.policyFileBytesMax,
+      ifMissing: "the file does not exist, but access.policy names it; an empty file is allowed",
+    });
     if (!text.ok) return text;
     const parsed = parsePolicy(path, text.value);
     if (!parsed.ok) return parsed;
@@ -71,18 +66,4 @@ export function readPolicyFiles(
   return err(
     `${paths.join(", ")}: there are ${rules.length} rules, but at most ${max} are allowed`,
   );
-}
-
-function readText(disk: Pick<Disk, "read">, path: string): Result<string, string> {
-  try {
-    const text = decodeTextFile(disk.read(path, limits.policyFileBytesMax));
-    return text.ok ? text : err(`${path}: ${text.error}`);
-  } catch (error) {
-    if (!(error instanceof DiskError)) throw error;
-    return err(
-      error.code === "missing"
-        ? `${path}: the file does not exist, but access.policy names it; an empty file is allowed`
-        : `${path}: it cannot be read: ${error.reason}`,
-    );
-  }
 }

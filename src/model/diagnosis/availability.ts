@@ -304,7 +304,7 @@ function downBrief(cluster: ClusterHealthView, down: readonly Member[]): Pick<Fi
 
 /** Whether the member connects to others, while none of them can connect to it. */
 function isMisplaced({ members }: ClusterHealthView, member: Member): boolean {
-  const others = members.filter((one) => one !== member && one.status?.linksTo !== undefined);
+  const others = members.filter((one) => one !== member && one.status !== undefined);
   // A single peer may be at fault itself, so this needs two peers, or a changed address.
   return (others.length > 1 || newLocation(member) !== undefined) &&
     others.every((other) => !hasConnected(other, member)) &&

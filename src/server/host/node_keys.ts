@@ -3,8 +3,6 @@
 import {
   bytesEqual,
   catchCommandError,
-  decodeTextFile,
-  DiskError,
   err,
   FileCopies,
   type Log,
@@ -12,6 +10,7 @@ import {
   orThrow,
   printableText,
   problemListText,
+  readSavedText,
   type Result,
 } from "../../base/mod.ts";
 import {
@@ -161,7 +160,10 @@ function authorisedKeys(
   const faults: string[] = [];
   const unknown: string[] = [];
   for (const path of authorisedFiles(config)) {
-    const text = readText(context, path);
+    const text = readSavedText(context.ports.disk, path, {
+      bytesMax: AUTHORISED_KEYS_BYTES_MAX,
+      ifMissing: "this file of keys.authorized_keys does not exist; it may be empty",
+    });
     if (!text.ok) return text;
     const parsed = parseAuthorisedKeys(text.value);
     if (!parsed.ok) {
@@ -184,18 +186,4 @@ function authorisedKeys(
   }
   if (unknown.length > 0) problemListText(unknown).split("\n").forEach((warning) => warn(warning));
   return faults.length === 0 ? ok([...keys.values()]) : err(problemListText(faults));
-}
-
-function readText({ ports: { disk } }: FileReadingContext, path: string): Result<string, string> {
-  try {
-    const text = decodeTextFile(disk.read(path, AUTHORISED_KEYS_BYTES_MAX));
-    return text.ok ? text : err(`${path}: ${text.error}`);
-  } catch (error) {
-    if (!(error instanceof DiskError)) throw error;
-    return err(
-      error.code === "missing"
-        ? `${path}: this file of keys.authorized_keys does not exist; it may be empty`
-        : `${path}: cannot read this file: ${error.reason}`,
-    );
-  }
 }

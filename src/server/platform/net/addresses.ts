@@ -3,7 +3,7 @@
  * machines `localhost` has two, and a node listens on only one of them.
  */
 
-import { type Address, NetworkError } from "../../../base/mod.ts";
+import { type Address, isIpAddress, NetworkError } from "../../../base/mod.ts";
 import { withTimeout } from "../calls.ts";
 
 export type DialOne<T> = (address: Address, timeoutMs: number) => Promise<T>;
@@ -34,7 +34,7 @@ export async function dialFirstReachableAddress<T>(
   lookup: Lookup = resolveHost,
 ): Promise<T> {
   const { host, port } = address;
-  if (isLiteral(host)) return await dialOne(address, timeoutMs);
+  if (isIpAddress(host)) return await dialOne(address, timeoutMs);
   const deadline = performance.now() + timeoutMs;
   const hosts = await withTimeout(
     lookup(host),
@@ -93,8 +93,4 @@ function summary(host: string, failures: readonly NetworkError[]): NetworkError 
   const denied = failures.find(({ code }) => code === "denied");
   const reasons = failures.map(({ reason }) => reason).join("; ");
   return new NetworkError((denied ?? first).code, reasons);
-}
-
-function isLiteral(host: string): boolean {
-  return host.includes(":") || /^[\d.]+$/.test(host);
 }

@@ -1,6 +1,6 @@
 /** Why clients would refuse the certificate of a server, although the server can use it. */
 
-import { type CertificateCheckContext, printableText } from "../../../base/mod.ts";
+import { type CertificateCheckContext, normalizeHost, printableText } from "../../../base/mod.ts";
 import {
   parseServerCertificateInfo,
   type ServerCertificateInfo,
@@ -69,16 +69,11 @@ function wrongName(
 /** Whether a name in a certificate matches `host` (RFC 9525, sections 6.3 and 6.4). */
 function covers({ type, value }: SubjectAltName, host: string): boolean {
   if (nodeNet().isIP(host)) {
-    return type === "ip" && nodeNet().isIP(value) !== 0 && shortest(value) === shortest(host);
+    return type === "ip" && nodeNet().isIP(value) !== 0 &&
+      normalizeHost(value) === normalizeHost(host);
   }
-  const [name, wanted] = [value.toLowerCase(), host.toLowerCase().replace(/\.$/, "")];
+  const [name, wanted] = [value.toLowerCase(), normalizeHost(host)];
   return type === "dns" && (name === wanted || name === wanted.replace(/^[^.]+(?=\..+\.)/, "*"));
-}
-
-function shortest(address: string): string {
-  return nodeNet().isIP(address) === 6
-    ? new (nodeNet().SocketAddress)({ address, family: "ipv6" }).address
-    : address;
 }
 
 /** Formats a name as openssl takes it, for example `DNS:example.com`. */

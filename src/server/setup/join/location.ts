@@ -6,6 +6,7 @@
 import {
   CommandError,
   type DiskLock,
+  isIpAddress,
   isLoopback,
   limits,
   type NodeLocation,
@@ -21,7 +22,6 @@ import {
   addressesOfName,
   externalAddresses,
   findFreePorts,
-  isIpAddress,
   isThisMachine,
 } from "../new_node/address.ts";
 import {

@@ -2,6 +2,7 @@
 
 import {
   CommandError,
+  isIpAddress,
   isLoopback,
   listenFailureText,
   listText,
@@ -103,11 +104,6 @@ export async function isThisMachine(context: HostContext, host: string): Promise
 /** Resolves a host name to its addresses. Empty if `name` is invalid or cannot be resolved. */
 export async function addressesOfName(context: HostContext, name: string): Promise<string[]> {
   return parseHost(name) === null ? [] : await resolveHost(context, name).catch(() => []);
-}
-
-/** Whether `host` is an IP address, and no name. */
-export function isIpAddress(host: string): boolean {
-  return /:|^[\d.]+$/.test(host);
 }
 
 export type FreePortSearchOptions = {
