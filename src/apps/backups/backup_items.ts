@@ -7,10 +7,10 @@
  */
 
 import {
-  bytesEqual,
   CommandError,
   compareBytes,
   EMPTY,
+  hasPrefix,
   latin1Text,
   printableText,
 } from "../../base/mod.ts";
@@ -23,6 +23,7 @@ import {
   checkBackupFrom,
   mayReadTwice,
 } from "./stored_backup.ts";
+import { type BackupRequest, momentText, withBackup } from "./backup_place.ts";
 import type { BackupApp } from "./backup_app.ts";
 
 /** The items that the first pass keeps of a file, each counted with the size of its objects. */
@@ -41,13 +42,25 @@ export type BackupItemsRequest = {
   readonly emit: (items: Iterable<BackupItem>) => Promise<void>;
 };
 
+/** Reads the items of a file or of a moment in a place, and says which moment that is. */
+export function readItemsOfMoment(
+  app: BackupApp,
+  source: BackupRequest,
+  request: Omit<BackupItemsRequest, "stored">,
+): Promise<void> {
+  return withBackup(app, { ...source, copies: 2 }, (stored) => {
+    if (stored.moment) app.notice(`as of ${momentText(app, stored.moment)}`);
+    return readBackupItems(app, { ...request, stored });
+  });
+}
+
 /** Throws a {@link CommandError} if the backup cannot be restored. */
 export async function readBackupItems(
   app: BackupApp,
   request: BackupItemsRequest,
 ): Promise<void> {
   const { stored, prefix, emit } = request;
-  const isWanted = (key: Uint8Array) => bytesEqual(key.subarray(0, prefix.length), prefix);
+  const isWanted = (key: Uint8Array) => hasPrefix(key, prefix);
   const bytesMax = await mayReadTwice(app, stored) ? KEPT.bytesMax : Infinity;
   const expiries = new Map<string, number>();
   let kept: Entry[] = [];

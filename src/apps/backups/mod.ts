@@ -7,7 +7,7 @@
 
 export { encryptionFor, encryptionOfCluster, readIdentities } from "./age_keys.ts";
 export type { BackupApp } from "./backup_app.ts";
-export { type BackupItem, readBackupItems } from "./backup_items.ts";
+export { type BackupItem, readBackupItems, readItemsOfMoment } from "./backup_items.ts";
 export {
   findPlace,
   momentText,

@@ -24,11 +24,9 @@ import type { Context } from "../context.ts";
 import {
   encryptionFor,
   encryptionOfCluster,
-  momentText,
   openBackupDestination,
-  readBackupItems,
+  readItemsOfMoment,
   saveBackupTo,
-  withBackup,
 } from "../../backups/mod.ts";
 import {
   ageIdentityOption,
@@ -37,7 +35,6 @@ import {
   clearTextOption,
   clusterIdOption,
 } from "../io/backup_options.ts";
-import { printNotice } from "../io/messages.ts";
 import { verifyCommand } from "./backup_verify.ts";
 import { connect } from "../connect/connect.ts";
 import { ProgressCounter } from "../io/counter.ts";
@@ -47,7 +44,7 @@ import { type ExportedItem, formatItem } from "../../formats/mod.ts";
 import { keyBase64Option, keyHexOption, parsePrefix } from "../io/key_argument.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 import { allKeysOption, checkPrefixReach, rawPrefixOption } from "../io/prefix_reach.ts";
-import { backupAppOf } from "../connect/backup_app.ts";
+import { type BackupContext, backupContextOf } from "../connect/backup_app.ts";
 
 const EPILOGUE = `
 A backup contains items, tokens, policy and remembered requests as of one moment, after all writes that
@@ -82,7 +79,8 @@ Examples:
 
 const PRINTED_CHARACTERS = 64 * 1024;
 
-export function backupCommand(context: Context) {
+export function backupCommand(outer: Context) {
+  const context = backupContextOf(outer);
   const backup = clientCommand("backup")
     .summary("save all data of the cluster in a file")
     .description("Saves all data of the cluster in a file, or writes it to standard output (-).")
@@ -103,7 +101,7 @@ export function backupCommand(context: Context) {
       if (target === "-" && context.stdout.isTerminal) {
         throw usageError("a backup is no text; send it to a file or a program");
       }
-      const chosen = await encryptionFor(backupAppOf(context), options);
+      const chosen = await encryptionFor(context, options);
       const keva = await connect(context, options);
       // A node may run on this machine, and the backup should not slow down its answers.
       context.lowerPriority();
@@ -113,7 +111,7 @@ export function backupCommand(context: Context) {
         left,
         async (signal) => {
           const encryption = chosen ??
-            encryptionOfCluster(backupAppOf(context), await recipientsOf(keva, signal));
+            encryptionOfCluster(context, await recipientsOf(keva, signal));
           return target === "-"
             ? print(context, keva, { signal, encryption })
             : save(context, keva, { target, signal, encryption });
@@ -125,7 +123,7 @@ export function backupCommand(context: Context) {
   return backup;
 }
 
-function printCommand(context: Context) {
+function printCommand(context: BackupContext) {
   return new Command("print")
     .summary("write items of a backup as lines of JSON")
     .description("Writes the items of a backup whose keys begin with PREFIX as lines of JSON.")
@@ -158,20 +156,10 @@ function printCommand(context: Context) {
         context,
         "the output is incomplete",
         (signal) =>
-          withBackup(
-            backupAppOf(context),
-            { ...options, argument: path, signal, copies: 2 },
-            (stored) => {
-              if (stored.moment) {
-                printNotice(context, `as of ${momentText(backupAppOf(context), stored.moment)}`);
-              }
-              return readBackupItems(backupAppOf(context), {
-                stored,
-                prefix,
-                emit: (items) => emit(items, signal),
-              });
-            },
-          ),
+          readItemsOfMoment(context, { ...options, argument: path, signal }, {
+            prefix,
+            emit: (items) => emit(items, signal),
+          }),
       );
       await context.stdout.send(lines);
     });
@@ -211,8 +199,12 @@ type Target = {
   readonly encryption: Encryption | undefined;
 };
 
-async function save(context: Context, keva: KevaClient, { target, ...how }: Target): Promise<void> {
-  const { store, name: given } = await openBackupDestination(backupAppOf(context), target, how);
+async function save(
+  context: BackupContext,
+  keva: KevaClient,
+  { target, ...how }: Target,
+): Promise<void> {
+  const { store, name: given } = await openBackupDestination(context, target, how);
   const backup = await keva.backup({ signal: how.signal, clearText: true });
   const atMs = context.ports.clock.wallTime();
   const { cluster, revision } = backup;
@@ -221,7 +213,7 @@ async function save(context: Context, keva: KevaClient, { target, ...how }: Targ
   const chunks = received(context, backup);
   // Backup jobs are often upgraded after their cluster, and must not fail meanwhile.
   const check = checkBackupOfAnyLevel;
-  const saved = await saveBackupTo(backupAppOf(context), { store, name, chunks, check, ...how });
+  const saved = await saveBackupTo(context, { store, name, chunks, check, ...how });
   const [content, checked] = "newerLevel" in saved
     ? [
       `format version ${saved.newerLevel}`,

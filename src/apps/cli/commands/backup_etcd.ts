@@ -27,7 +27,7 @@ import { ProgressCounter } from "../io/counter.ts";
 import { itemCountText } from "../../common/mod.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { warn } from "../io/messages.ts";
-import { backupAppOf } from "../connect/backup_app.ts";
+import { type BackupContext, backupContextOf } from "../connect/backup_app.ts";
 
 const EPILOGUE = `
 Stop the programs that write to etcd first. The backup has all keys at one revision, with their
@@ -45,7 +45,8 @@ Examples:
 /** How many times the read is tried if etcd keeps compacting the revision being read. */
 const ATTEMPTS = 3;
 
-export function backupEtcdCommand(context: Context) {
+export function backupEtcdCommand(outer: Context) {
+  const context = backupContextOf(outer);
   return etcdCommand("backup-etcd")
     .summary("save the data of a running etcd as a backup, to move to Keva")
     .description("Saves all keys and leases of a running etcd as a backup of Keva.")
@@ -57,12 +58,12 @@ export function backupEtcdCommand(context: Context) {
     .addOption(clearTextOption())
     .addHelpText("after", EPILOGUE)
     .action(async (target, options) => {
-      const encryption = await encryptionFor(backupAppOf(context), options);
+      const encryption = await encryptionFor(context, options);
       const etcd = await connectEtcd(context, options);
       await runInterruptibly(context, "nothing was written", async (signal) => {
         try {
           await saveRepeatedly(context, etcd, {
-            ...await openBackupDestination(backupAppOf(context), target, { signal, encryption }),
+            ...await openBackupDestination(context, target, { signal, encryption }),
             signal,
             encryption,
           });
@@ -76,7 +77,7 @@ export function backupEtcdCommand(context: Context) {
 type Destination = Omit<BackupToSave, "chunks">;
 
 async function saveRepeatedly(
-  context: Context,
+  context: BackupContext,
   etcd: EtcdClient,
   place: Destination,
 ): Promise<void> {
@@ -90,7 +91,7 @@ async function saveRepeatedly(
   }
 }
 
-async function save(context: Context, etcd: EtcdClient, place: Destination): Promise<void> {
+async function save(context: BackupContext, etcd: EtcdClient, place: Destination): Promise<void> {
   const { clock, hash } = context.ports;
   const counter = new ProgressCounter(context, { verb: "received" });
   const reader = new EtcdReader({ etcd, clock, counter, signal: place.signal });
@@ -106,7 +107,7 @@ async function save(context: Context, etcd: EtcdClient, place: Destination): Pro
     : { records: [], users: [], notes: [`users and roles are left out: ${foreign.error.reason}`] };
   const chunks = encodeImportAsBackup(hash, { ...data, records: imported.records });
   const file = { ...place, name, chunks, check: checkBackup };
-  const { size, sizeBytes } = await saveBackupTo(backupAppOf(context), file)
+  const { size, sizeBytes } = await saveBackupTo(context, file)
     .finally(() => counter.clear());
   const path = printableText(pathInStore(place.store, name));
   const leases = reader.leaseCount === 1 ? "1 lease" : `${reader.leaseCount} leases`;

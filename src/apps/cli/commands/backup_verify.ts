@@ -23,7 +23,7 @@ import {
   withCounter,
 } from "../../backups/mod.ts";
 import { ageIdentityOption, clusterIdOption } from "../io/backup_options.ts";
-import { backupAppOf, openBackupStore } from "../connect/backup_app.ts";
+import type { BackupContext } from "../connect/backup_app.ts";
 import type { Context } from "../context.ts";
 import { itemCountText } from "../../common/mod.ts";
 import { runInterruptibly } from "../io/interruption.ts";
@@ -45,7 +45,7 @@ const BY_CHECKSUM = "With --age-identity, the data is checked too.";
 const FILES_IN_PROGRESS_MAX = 2;
 const FAULTS_SHOWN_MAX = 10;
 
-export function verifyCommand(context: Context) {
+export function verifyCommand(context: BackupContext) {
   return new Command("verify")
     .summary("check that a backup can be restored")
     .description("Checks that a backup can be restored, by reading all of it.")
@@ -55,16 +55,16 @@ export function verifyCommand(context: Context) {
     .addHelpText("after", EPILOGUE)
     .action((argument, flags) =>
       runInterruptibly(context, "nothing is known about the backup", async (signal) => {
-        const identities = await readIdentities(backupAppOf(context), flags.ageIdentity);
+        const identities = await readIdentities(context, flags.ageIdentity);
         const stored = { argument, identities, signal };
-        const place = await findPlace(backupAppOf(context), { ...flags, argument, signal });
+        const place = await findPlace(context, { ...flags, argument, signal });
         if (place !== undefined) return await verifyPlace(context, place, stored);
         const name = printableText(backupDisplayName(argument));
         if (identities.length === 0 && argument.endsWith(ENCRYPTED_SUFFIX)) {
           await compareWithChecksum(context, stored);
           return context.stdout.write(`${name} matches its checksum file. ${BY_CHECKSUM}\n`);
         }
-        const checked = await checkBackupFrom(backupAppOf(context), stored);
+        const checked = await checkBackupFrom(context, stored);
         context.stdout.write(`${name} can be restored: ${contentOf(checked)}\n`);
       })
     );
@@ -75,11 +75,14 @@ function contentOf({ size: count, sizeBytes, head, digest }: CheckedBackup): str
   return `${items} as of revision ${head.ref.position.index}, ${size}, digest ${digest}`;
 }
 
-async function compareWithChecksum(context: Context, stored: BackupReadOptions): Promise<void> {
+async function compareWithChecksum(
+  context: BackupContext,
+  stored: BackupReadOptions,
+): Promise<void> {
   const { place, name } = splitLocation(backupLocation(stored.argument));
-  const store = await openBackupStore(context, place);
+  const store = await context.openStore(place);
   const checked = await withCounter(
-    backupAppOf(context),
+    context,
     stored.signal,
     ({ pause }) => checkEncryptedFile(store, name, { age: context.age, pause }),
   );
@@ -91,13 +94,13 @@ async function compareWithChecksum(context: Context, stored: BackupReadOptions):
 }
 
 async function verifyPlace(
-  context: Context,
+  context: BackupContext,
   { store, clusters }: StoreListing,
   stored: BackupReadOptions,
 ): Promise<void> {
   const faults: string[] = [];
   for (const files of clusters) {
-    const found = await verifyFiles(backupAppOf(context), { store, files }, stored);
+    const found = await verifyFiles(context, { store, files }, stored);
     const counts = `${files.full.length} full, ${files.changes.length} with changes`;
     const title = `Cluster ${
       printableText(files.cluster)
@@ -112,7 +115,7 @@ async function verifyPlace(
         warn(context, text);
       } else faults.push(text);
     }
-    warnOfLaterBackup(backupAppOf(context), files);
+    warnOfLaterBackup(context, files);
     faults.push(...found.faults);
   }
   if (faults.length === 0) return;

@@ -23,7 +23,7 @@ import { compareWithBackup } from "../../revert/mod.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { printNotice } from "../io/messages.ts";
 import { noteIfPartial } from "../io/partial.ts";
-import { backupAppOf } from "../connect/backup_app.ts";
+import { backupContextOf } from "../connect/backup_app.ts";
 
 const EPILOGUE = `
 ${SELECTION_HELP}
@@ -91,7 +91,8 @@ export function diffCommand(context: Context) {
         await runInterruptibly(
           context,
           "the output is incomplete",
-          (signal) => compareWithBackup(backupAppOf(context), client, { ...source, signal, visit }),
+          (signal) =>
+            compareWithBackup(backupContextOf(context), client, { ...source, signal, visit }),
         );
       }
       if (isEmpty && selection.key && !json) {

@@ -41,7 +41,7 @@ import {
   warnIfServiceIsBypassed,
 } from "../io/service_text.ts";
 import { serveNode } from "./serve.ts";
-import { backupAppOf } from "../connect/backup_app.ts";
+import { backupContextOf } from "../connect/backup_app.ts";
 
 const EPILOGUE = `
 The cluster has keys for its nodes, HTTPS with its own CA, and a policy in which the
@@ -153,13 +153,10 @@ async function restore(
   { from, afterRevision, ...flags }: RestoreFlags & InitSource & { from: string },
 ): Promise<string> {
   const request = { argument: from, asConfigured: true, afterRevision, flags };
-  const { size, revision, moment } = await restoreConfiguredNode(
-    backupAppOf(context),
-    config,
-    request,
-  );
+  const app = backupContextOf(context);
+  const { size, revision, moment } = await restoreConfiguredNode(app, config, request);
   const items = itemCountText(size);
-  const source = moment ? momentText(backupAppOf(context), moment) : "the backup";
+  const source = moment ? momentText(app, moment) : "the backup";
   return `It has the ${items} of ${source}, and its revisions continue after ${revision}.`;
 }
 

@@ -48,7 +48,7 @@ import { runInterruptibly } from "../io/interruption.ts";
 import { warn } from "../io/messages.ts";
 import { hasUnit, isServiceDirectory, START_SERVICE } from "../io/service_text.ts";
 import type { BackupConfig } from "../../../server/config/mod.ts";
-import { backupAppOf } from "../connect/backup_app.ts";
+import { type BackupContext, backupContextOf } from "../connect/backup_app.ts";
 
 const EPILOGUE = `
 For a cluster that can never have a majority again, because too many nodes have lost their data. Stop the
@@ -74,7 +74,8 @@ Examples:
   keva recover /var/lib/keva /mnt/host2/keva --to recovered.snap
   keva recover /var/lib/keva --to /var/lib/keva.new --cluster-name shop`;
 
-export function recoverCommand(context: Context) {
+export function recoverCommand(outer: Context) {
+  const context = backupContextOf(outer);
   return new Command("recover")
     .summary("make a new cluster from the data that is left of an old one")
     .description("Makes a new cluster from data directories that are left of an old one.")
@@ -99,7 +100,7 @@ export function recoverCommand(context: Context) {
       if (directories.length === 0) throw usageError("name the data directories that are left");
       const target = checkedPathFromFlagOrEnv(context, { flag: "--to", given: to }) as string;
       const isFile = ["", ENCRYPTED_SUFFIX].some((end) => target.endsWith(BACKUP_SUFFIX + end));
-      const chosen = await encryptionFor(backupAppOf(context), flags);
+      const chosen = await encryptionFor(context, flags);
       if (chosen !== undefined && !isFile) {
         throw usageError(
           `--age-recipient and --clear-text are for a ${BACKUP_SUFFIX} file in --to`,
@@ -119,7 +120,7 @@ export function recoverCommand(context: Context) {
           return state.value;
         });
         const newer = flags.reviveRevoked ? undefined : await newerBackups(
-          backupAppOf(context),
+          context,
           backupSettingsOf(context, recovery.found[0].path),
           loaded.state,
         );
@@ -163,15 +164,12 @@ export function recoverCommand(context: Context) {
 }
 
 async function destinationOf(
-  context: Context,
+  context: BackupContext,
   { state }: RecoveredState,
   { target, chosen }: { readonly target: string; readonly chosen: BackupToSave["encryption"] },
 ): Promise<Omit<BackupToSave, "chunks" | "signal">> {
-  const encryption = chosen ?? encryptionOfCluster(backupAppOf(context), storedRecipients(state));
-  return {
-    ...await openBackupDestination(backupAppOf(context), target, { encryption }),
-    encryption,
-  };
+  const encryption = chosen ?? encryptionOfCluster(context, storedRecipients(state));
+  return { ...await openBackupDestination(context, target, { encryption }), encryption };
 }
 
 function report({ stdout }: Context, recovery: Recovery, loaded: RecoveredState): void {
@@ -292,16 +290,12 @@ function linesOf(
 }
 
 async function toFile(
-  context: Context,
+  context: BackupContext,
   recovered: RecoveredState,
   place: Omit<BackupToSave, "chunks">,
 ): Promise<void> {
-  const { chunks } = encodeStateAsBackup(backupAppOf(context), recovered);
-  const { size, sizeBytes } = await saveBackupTo(backupAppOf(context), {
-    ...place,
-    chunks,
-    check: checkBackup,
-  });
+  const { chunks } = encodeStateAsBackup(context, recovered);
+  const { size, sizeBytes } = await saveBackupTo(context, { ...place, chunks, check: checkBackup });
   const path = printableText(pathInStore(place.store, place.name));
   context.stdout.write(`Wrote ${path} (${itemCountText(size)}, ${bytesText(sizeBytes)}).\n`);
 }
@@ -316,7 +310,7 @@ type SingleNode = {
 };
 
 async function toDirectory(
-  context: Context,
+  context: BackupContext,
   recovered: RecoveredState,
   single: SingleNode,
 ): Promise<void> {
@@ -327,8 +321,8 @@ async function toDirectory(
     ? ""
     : `It has the ${listText(copied)} of ${printableText(old)}.\n`;
   const restored = await restoreDirectory(
-    backupAppOf(context),
-    encodeStateAsBackup(backupAppOf(context), recovered),
+    context,
+    encodeStateAsBackup(context, recovered),
     {
       self: node,
       clusterName: cluster,

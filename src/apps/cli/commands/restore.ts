@@ -37,7 +37,7 @@ import {
   settingOverrideOption,
   workingDirectoryOption,
 } from "../io/options.ts";
-import { backupAppOf } from "../connect/backup_app.ts";
+import { type BackupContext, backupContextOf } from "../connect/backup_app.ts";
 
 const EPILOGUE = `
 For a cluster with a keva.toml that lists its nodes. Otherwise use "keva init --from".
@@ -61,7 +61,8 @@ Examples:
   keva restore s3://backups/shop --at "2026-03-01 14:02:10" --node-identity host1
   keva restore shop.snap --config-file /etc/keva.toml --working-directory /var/lib/keva`;
 
-export function restoreCommand(context: Context) {
+export function restoreCommand(outer: Context) {
+  const context = backupContextOf(outer);
   return new Command("restore")
     .summary("make the data directory of a new cluster's node from a backup")
     .description("Makes the data directory of a node of a new cluster from a backup.")
@@ -84,7 +85,7 @@ export function restoreCommand(context: Context) {
       const options = withLocalConfig(context, given);
       checkHasConfig(context, options, path);
       const config = selectNodeConfig(context, readConfig(context, options), options);
-      const restored = await restoreConfiguredNode(backupAppOf(context), config, {
+      const restored = await restoreConfiguredNode(context, config, {
         argument: path,
         flags: given,
         isOfJoinedNode: isJoinedNodeConfig(config),
@@ -109,7 +110,7 @@ function checkHasConfig(context: Context, flags: NodeSelectionFlags, backup: str
 }
 
 function resultText(
-  context: Context,
+  context: BackupContext,
   config: Config,
   restored: RestoredMoment & { readonly afterRevision?: number; readonly reviveRevoked?: true },
 ): string {
@@ -130,7 +131,7 @@ function resultText(
       : `Prepared ${path} for ${self} of the new cluster ${name}. It gets the ${
         itemCountText(size)
       } from the leader.`,
-    moment !== undefined && `Its data is that of ${momentText(backupAppOf(context), moment)}.`,
+    moment !== undefined && `Its data is that of ${momentText(context, moment)}.`,
     `Its revisions continue after ${revision}.`,
     `The new cluster has ${members.length === 1 ? "one member" : "these members"}: ${
       members.join(", ")

@@ -3,19 +3,12 @@
 import { EMPTY, unlessAborted } from "../../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { ageIdentityOption, atOption, clusterIdOption } from "../io/backup_options.ts";
-import {
-  EtcdWriter,
-  momentText,
-  PARTLY_WRITTEN,
-  readBackupItems,
-  withBackup,
-} from "../../backups/mod.ts";
+import { EtcdWriter, PARTLY_WRITTEN, readItemsOfMoment } from "../../backups/mod.ts";
 import { connectEtcd, etcdCommand } from "../connect/etcd.ts";
 import { ProgressCounter } from "../io/counter.ts";
 import { itemCountText } from "../../common/mod.ts";
 import { runInterruptibly } from "../io/interruption.ts";
-import { printNotice } from "../io/messages.ts";
-import { backupAppOf } from "../connect/backup_app.ts";
+import { backupContextOf } from "../connect/backup_app.ts";
 
 const EPILOGUE = `
 etcd must be empty, and have higher revisions than the backup, which "etcdutl snapshot restore
@@ -41,18 +34,12 @@ export function restoreEtcdCommand(context: Context) {
       const writer = new EtcdWriter(etcd, context.ports.clock);
       const counter = new ProgressCounter(context, { verb: "wrote" });
       const restore = (signal: AbortSignal) =>
-        withBackup(backupAppOf(context), { ...options, argument, signal, copies: 2 }, (stored) => {
-          if (stored.moment) {
-            printNotice(context, `as of ${momentText(backupAppOf(context), stored.moment)}`);
-          }
-          return readBackupItems(backupAppOf(context), {
-            stored,
-            prefix: EMPTY,
-            onVerified: ({ head }) =>
-              unlessAborted(writer.checkTarget(head.ref.position.index), signal),
-            emit: (items) =>
-              unlessAborted(writer.write(items, (bytes) => counter.add(bytes)), signal),
-          });
+        readItemsOfMoment(backupContextOf(context), { ...options, argument, signal }, {
+          prefix: EMPTY,
+          onVerified: ({ head }) =>
+            unlessAborted(writer.checkTarget(head.ref.position.index), signal),
+          emit: (items) =>
+            unlessAborted(writer.write(items, (bytes) => counter.add(bytes)), signal),
         });
       try {
         await runInterruptibly(context, PARTLY_WRITTEN, restore);

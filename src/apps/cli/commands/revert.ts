@@ -29,7 +29,7 @@ import { withScratch } from "../../backups/mod.ts";
 import { HeldRevert } from "../../../client/mod.ts";
 import { revertFromBackup, revertFromHistory } from "../history/reverting.ts";
 import { appOf } from "../io/app.ts";
-import { backupAppOf } from "../connect/backup_app.ts";
+import { backupContextOf } from "../connect/backup_app.ts";
 
 const EPILOGUE = `
 KEY stands for all keys that begin with it if it ends with a slash, or with --raw-prefix. You need
@@ -108,7 +108,7 @@ export function revertCommand(context: Context) {
         checkReadable(plan.permissions, selection);
         checkWritable(appOf(context), plan.permissions, { selections: [selection], dryRun });
       }
-      await withScratch(backupAppOf(context), undefined, async (scratch) => {
+      await withScratch(backupContextOf(context), undefined, async (scratch) => {
         const held = new HeldRevert(keepInScratch(scratch, context.ports.hash));
         const how = {
           context,

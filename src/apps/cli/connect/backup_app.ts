@@ -13,15 +13,13 @@ import { runInterruptibly } from "../io/interruption.ts";
 /** Somebody waits for a command, so it spends more memory on a download than a node does. */
 const PARTS_AT_ONCE = 4;
 
-export function backupAppOf(context: Context): BackupApp {
-  const { age, gunzip, temporaryDirectory } = context;
+export type BackupContext = Context & BackupApp;
+
+export function backupContextOf(context: Context): BackupContext {
   const missing = "standard input is a terminal; name a backup, or pipe one in";
   return {
+    ...context,
     ...appOf(context),
-    age,
-    gunzip,
-    temporaryDirectory,
-    timeZone: () => context.timeZone(),
     openStore: (location, config) => openBackupStore(context, location, config),
     piped: () => openInput(context, { file: "-", missing }).chunks,
     progress: () => new ProgressCounter(context, { verb: "read" }),

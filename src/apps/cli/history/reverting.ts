@@ -33,7 +33,7 @@ import {
   type Target,
   writesAt,
 } from "./undo_command.ts";
-import { backupAppOf } from "../connect/backup_app.ts";
+import { backupContextOf } from "../connect/backup_app.ts";
 import { isPlaceholder } from "../../../model/mod.ts";
 
 type Reverting = Pick<RevertOptions, "conflicts"> & {
@@ -115,7 +115,7 @@ export async function revertFromBackup(
     context,
     "nothing was changed",
     (signal) =>
-      compareWithBackup(backupAppOf(context), client, {
+      compareWithBackup(backupContextOf(context), client, {
         ...target,
         ...source,
         origin,
