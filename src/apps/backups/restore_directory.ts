@@ -6,7 +6,13 @@ import {
   SET_RECIPIENTS,
   storedRecipients,
 } from "../../storage/backup/mod.ts";
-import { bytesText, CommandError, DiskError, listText, printableText } from "../../base/mod.ts";
+import {
+  bytesText,
+  CommandError,
+  ignoreDiskError,
+  listText,
+  printableText,
+} from "../../base/mod.ts";
 import type { Config } from "../../server/config/mod.ts";
 import { nodeHostAndPorts } from "../../server/host/mod.ts";
 import type { RecordChanges, RecordSource, StateRecord } from "../../state/kv/mod.ts";
@@ -67,7 +73,9 @@ export async function restoreDirectory(
           'and end them with "keva token revoke" and "keva ca revoke"',
       );
     }
-    const lackingBytes = dataBytes + START_ROOM_BYTES - freeBytesIn(app, request.directory);
+    // The restore has succeeded, and the node reports what is wrong with its disk.
+    const freeBytes = ignoreDiskError(() => app.ports.disk.freeBytes(request.directory));
+    const lackingBytes = dataBytes + START_ROOM_BYTES - (freeBytes ?? Infinity);
     if (lackingBytes > 0) {
       app.warn(
         `the node copies its values at the first start, and accepts no write until they fit; free ` +
@@ -86,16 +94,6 @@ function changesOf({ before, after }: KeptRevocations): RecordChanges {
   const lackedBy = (other: RecordSource) => (one: StateRecord) =>
     other.record(one.kind, one.name) !== one;
   return { removed: before.all.filter(lackedBy(after)), added: after.all.filter(lackedBy(before)) };
-}
-
-function freeBytesIn({ ports: { disk } }: BackupApp, directory: string): number {
-  try {
-    return disk.freeBytes(directory);
-  } catch (error) {
-    // The restore has succeeded, and the node reports what is wrong with its disk.
-    if (error instanceof DiskError) return Infinity;
-    throw error;
-  }
 }
 
 type NodeRestoreRequest =

@@ -10,4 +10,4 @@ export { describeError, printableLines, QuietExit } from "./error.ts";
 export { keyValueJsonLine, terminalSafeJson } from "./json_line.ts";
 export { namesText } from "./names_text.ts";
 export { allKeysText, failIfPartial, failUnlessAccepted, forbidden } from "./partial.ts";
-export { IncompleteCleanupError, onSignals, untilAnyAborted } from "./signals.ts";
+export { exitCodeAfter, IncompleteCleanupError, onSignals, untilAnyAborted } from "./signals.ts";

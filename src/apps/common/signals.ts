@@ -1,6 +1,6 @@
 /** Signals that end work early. */
 
-import { CommandError, type SignalName } from "../../base/mod.ts";
+import { CommandError, type SignalName, SIGNALS } from "../../base/mod.ts";
 import type { App } from "./app.ts";
 
 /** A failure after which the command could not remove all that it had written. */
@@ -19,6 +19,11 @@ export function onSignals(
 ): () => void {
   const removers = names.map((name) => app.onSignal(name, () => run(name)));
   return () => removers.forEach((remove) => remove());
+}
+
+/** As in shells, the exit code after a signal is 128 plus the signal's number. */
+export function exitCodeAfter(signal: SignalName): number {
+  return 128 + SIGNALS[signal];
 }
 
 export function untilAnyAborted(...signals: AbortSignal[]): Promise<void> {

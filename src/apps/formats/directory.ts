@@ -14,6 +14,7 @@ import {
 } from "../../base/mod.ts";
 import { jsonOfStored } from "../../model/mod.ts";
 import { cannotExport, type Entry, TEXT_TYPE } from "./entry.ts";
+import { foldersOf } from "./folders.ts";
 import type { App } from "../common/mod.ts";
 
 /** Names in the usual file systems have at most this many bytes. */
@@ -92,7 +93,7 @@ export async function writeDirectory(
   { entries: all, signal }: { readonly entries: readonly Entry[]; readonly signal: AbortSignal },
 ): Promise<void> {
   const { disk } = app.ports;
-  const folders = foldersOf(all);
+  const folders = directoriesFor(all);
   const isFolder = new Set(folders);
   const entries = all.filter(({ name }) => !isFolder.has(name));
   const existing = resolvePath(app, given);
@@ -124,22 +125,20 @@ export async function writeDirectory(
 }
 
 /** The directories that the files need, parents first. Throws if a key cannot be a file. */
-function foldersOf(entries: readonly Entry[]): string[] {
+function directoriesFor(entries: readonly Entry[]): string[] {
   // An empty mapping that has got members becomes their directory.
   const files = new Set(
     entries.filter((entry) => jsonOfStored(entry) !== "{}").map(({ name }) => name),
   );
   const folders = new Set<string>();
   for (const { name } of entries) {
-    const parts = name.split("/");
     // The backslash separates directories on Windows.
     const isName = (part: string) =>
       !/^\.{0,2}$|[\0\\]/.test(part) && utf8(part).length <= NAME_BYTES_MAX;
-    if (!parts.every(isName)) {
+    if (!name.split("/").every(isName)) {
       throw cannotExport(name, "it is no path within a directory; choose another --format");
     }
-    for (let count = 1; count < parts.length; count++) {
-      const folder = parts.slice(0, count).join("/");
+    for (const folder of foldersOf(name)) {
       if (files.has(folder)) {
         throw cannotExport(name, `${folder} is a file already; choose another --format`);
       }

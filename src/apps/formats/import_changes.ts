@@ -1,6 +1,6 @@
 /** Compares a source with the stored keys. */
 
-import { bytesEqual, concat, latin1Text, limits } from "../../base/mod.ts";
+import { bytesEqual, latin1Text, limits, successor } from "../../base/mod.ts";
 import { isPlaceholder, kindOf, type TypedBytes } from "../../model/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import { failIfPartial } from "../common/mod.ts";
@@ -118,6 +118,6 @@ function kindChangeOf(stored: TypedBytes, next: TypedBytes): string | undefined 
 function rangeOf(changes: readonly Change[]): { start: Uint8Array; end?: Uint8Array } | undefined {
   const [first, last] = [changes[0], changes.at(-1)];
   if (!first || !last) return undefined;
-  const end = concat([last.key, Uint8Array.of(0)]);
+  const end = successor(last.key);
   return { start: first.key, ...end.length <= limits.keyBytesMax && { end } };
 }

@@ -18,14 +18,12 @@ import {
   type LockOptions,
   Period,
 } from "../../client/mod.ts";
-import { onSignals, QuietExit, untilAnyAborted } from "../common/mod.ts";
+import { exitCodeAfter, onSignals, QuietExit, untilAnyAborted } from "../common/mod.ts";
 import { cannotRunError } from "./cannot_run.ts";
 import type { ProgramApp } from "./program_app.ts";
 
 export const EXIT_BUSY = 75;
 export const EXIT_LOST = 76;
-/** As in shells, the exit code after a signal is this plus the signal's number. */
-const EXIT_SIGNALLED = 128;
 
 const ENDING_SIGNALS: readonly SignalName[] = ["SIGINT", "SIGTERM", "SIGHUP"];
 /** SIGKILL is sent this long before the lease can expire, because timers can be late. */
@@ -102,7 +100,7 @@ export class LockHolder {
     this.#wasToldToStop ||= this.#isRunning && ENDING_SIGNALS.includes(name);
     if (this.#isRunning) return void this.#passOn(name);
     if (name === "SIGWINCH" || name === "SIGUSR1" || name === "SIGUSR2") return;
-    if (this.#interruption.signal.aborted) this.#app.exit(EXIT_SIGNALLED + SIGNALS[name]);
+    if (this.#interruption.signal.aborted) this.#app.exit(exitCodeAfter(name));
     this.#interruption.abort(name);
   }
 
@@ -184,7 +182,7 @@ export class LockHolder {
         const { aborted, reason } = this.#interruption.signal;
         if (aborted) {
           const message = "the command still runs, and the lock is free once its lease expires";
-          throw new CommandError(message, EXIT_SIGNALLED + SIGNALS[reason as SignalName]);
+          throw new CommandError(message, exitCodeAfter(reason));
         }
         await sleep(this.#app.ports.clock, RETRY_MS);
         this.#survivors = await program.signal("SIGKILL");
@@ -230,7 +228,7 @@ export class LockHolder {
 
   #endIfInterrupted(): void {
     const { aborted, reason } = this.#interruption.signal;
-    if (aborted) throw new QuietExit(EXIT_SIGNALLED + SIGNALS[reason as SignalName]);
+    if (aborted) throw new QuietExit(exitCodeAfter(reason));
   }
 
   /** Releases the lock. A failure only warns, because the work is done and the lease expires. */

@@ -7,14 +7,11 @@ import {
   SIGNALS,
   type Timer,
 } from "../../base/mod.ts";
-import { onSignals, untilAnyAborted } from "../common/mod.ts";
+import { exitCodeAfter, onSignals, untilAnyAborted } from "../common/mod.ts";
 import { cannotRunError } from "./cannot_run.ts";
 import type { Variables } from "./key_variables.ts";
 import type { Registration } from "./registration.ts";
 import type { ProgramApp } from "./program_app.ts";
-
-/** As in shells, the exit code after a signal is this plus the signal's number. */
-const EXIT_SIGNALLED = 128;
 
 const ENDING_SIGNALS: readonly SignalName[] = ["SIGINT", "SIGQUIT", "SIGHUP"];
 
@@ -160,7 +157,7 @@ export class Supervisor {
   async #untilEnd(): Promise<Ending> {
     if (this.#run) return { exitCode: await this.#run.exit, signal: this.#run.program.endedBy };
     const signal: SignalName = this.#ending.signal.reason;
-    return { exitCode: EXIT_SIGNALLED + SIGNALS[signal], signal };
+    return { exitCode: exitCodeAfter(signal), signal };
   }
 
   #signalled(name: SignalName): void {

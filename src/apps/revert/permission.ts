@@ -23,11 +23,9 @@ export function checkReadable(permissions: KeyPermissions, selection: Selection)
 export function checkWritable(
   app: App,
   permissions: KeyPermissions,
-  { selections, dryRun }: { readonly selections: readonly Selection[]; readonly dryRun: boolean },
+  { selection, dryRun }: { readonly selection: Selection; readonly dryRun: boolean },
 ): void {
-  const denial = selections.values().map((one) => denialOf(permissions, "write", one)).find(
-    Boolean,
-  );
+  const denial = denialOf(permissions, "write", selection);
   if (denial && !dryRun) throw denial;
   if (denial) app.warn(`without --dry-run this would be refused: ${denial.message}`);
 }

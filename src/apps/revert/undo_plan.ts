@@ -15,7 +15,7 @@ import type { App } from "../common/mod.ts";
 const SURE_SHARE = 1 / 2;
 
 export type UndoPlan = Partial<HistoryRoom> & {
-  /** The job with which to mark the writes, if the node is sure that all members store it. */
+  /** The job with which to mark the writes. Absent for a caller that may read nothing. */
   readonly asJob?: string;
   readonly permissions: KeyPermissions;
 };

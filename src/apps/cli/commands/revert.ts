@@ -106,7 +106,7 @@ export function revertCommand(context: Context) {
       // The node checks the keys of a job one by one.
       if (job === undefined) {
         checkReadable(plan.permissions, selection);
-        checkWritable(appOf(context), plan.permissions, { selections: [selection], dryRun });
+        checkWritable(appOf(context), plan.permissions, { selection, dryRun });
       }
       await withScratch(backupContextOf(context), undefined, async (scratch) => {
         const held = new HeldRevert(keepInScratch(scratch, context.ports.hash));

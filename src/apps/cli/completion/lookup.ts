@@ -1,6 +1,6 @@
 /** Looks up completions in the cluster and the user's files. It changes and prints nothing. */
 
-import { fromUtf8, limits, looksLikeQuotedKey, utf8 } from "../../../base/mod.ts";
+import { fromUtf8, limits, looksLikeQuotedKey, untilDeadline, utf8 } from "../../../base/mod.ts";
 import type { KevaClient, ListEntry } from "../../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
@@ -26,12 +26,9 @@ export async function lookUpCandidates(
       if (found.size === limits.completionsMax) return;
     }
   };
-  const { promise: ended, resolve: end } = Promise.withResolvers<void>();
-  const timer = context.ports.clock.after(limits.completionTimeoutMs, end);
+  const { clock } = context.ports;
   // Errors are ignored, because a message would land in the middle of the user's line.
-  collect().then(end, () => end());
-  await ended;
-  timer.cancel();
+  await untilDeadline(clock, collect().catch(() => {}), clock.now() + limits.completionTimeoutMs);
   ending.abort();
   return [...found.values()];
 }

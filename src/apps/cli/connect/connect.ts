@@ -29,6 +29,7 @@ import {
   TOKEN_VARIABLES,
   type TokenFlags,
   tokenFromFlagsOrEnv,
+  withoutToken,
 } from "./credentials.ts";
 import { FollowedProfile } from "./followed_profile.ts";
 import {
@@ -66,16 +67,9 @@ const NAMING_VARIABLES = ["KEVA_ENDPOINTS", "KEVA_PROFILE"];
 const NODE_VARIABLES = ["KEVA_CONFIG_FILE", "KEVA_WORKING_DIRECTORY"];
 const CREDENTIAL_VARIABLES = [...TOKEN_VARIABLES, "KEVA_CERT"];
 
-/**
- * Returns a client for the cluster that the options select. `first` is the node to try first, if
- * the configuration lists it, because an operator token is valid only on its own node.
- */
-export async function connect(
-  context: Context,
-  options: ConnectOptions,
-  first?: string,
-): Promise<KevaClient> {
-  return connectTo(context, await resolveConnectionSettings(context, options, first));
+/** Returns a client for the cluster that the options select. */
+export async function connect(context: Context, options: ConnectOptions): Promise<KevaClient> {
+  return connectTo(context, await resolveConnectionSettings(context, options));
 }
 
 /** In `keva shell`, the client also knows the members that the shell has found. */
@@ -182,7 +176,11 @@ export function envWithoutOverridden(
   return Object.fromEntries(Object.entries(env).filter(([name]) => !ignored.includes(name)));
 }
 
-/** Chooses endpoints and credentials; see "Which nodes a command uses" in docs/command_line.md. */
+/**
+ * Chooses endpoints and credentials; see "Which nodes a command uses" in docs/command_line.md.
+ * `first` is the node to try first, if the configuration lists it, because an operator token is
+ * valid only on its own node.
+ */
 export async function resolveConnectionSettings(
   outer: Context,
   options: ConnectOptions,
@@ -464,8 +462,6 @@ function ownClusterOnly(context: Context, profile: Profile): (send: Fetch) => Fe
       }
     }
     if (origins.get(endpoint) === profile.origin) return await send(input, init);
-    const headers = new Headers(init?.headers);
-    headers.delete("authorization");
-    return await send(input, { ...init, headers });
+    return await send(input, withoutToken(init));
   };
 }

@@ -110,6 +110,12 @@ function checked(source: string, given: string): Secret {
   );
 }
 
+export function withoutToken(init: RequestInit | undefined): RequestInit {
+  const headers = new Headers(init?.headers);
+  headers.delete("authorization");
+  return { ...init, headers };
+}
+
 export type TlsFlags = {
   readonly cacert?: string | undefined;
   readonly cert?: string | undefined;

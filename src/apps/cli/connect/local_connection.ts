@@ -33,7 +33,7 @@ import {
 } from "../../../server/host/mod.ts";
 import type { Context } from "../context.ts";
 import { printNotice } from "../io/messages.ts";
-import { type ClusterConnectionSettings, createClientTls } from "./credentials.ts";
+import { type ClusterConnectionSettings, createClientTls, withoutToken } from "./credentials.ts";
 import {
   type Choice,
   localDirectories,
@@ -243,12 +243,8 @@ function onlyTo(node: Config): (send: Fetch) => Fetch {
   const loopback = isWildcard(listen) || isLoopback(listen) ? ["localhost"] : [];
   const own = [node.self.address, localHost(node), ...loopback]
     .map((host) => new URL(urlOf(node, host)).origin);
-  return (send) => (input, init) => {
-    if (own.includes(new URL(String(input)).origin)) return send(input, init);
-    const headers = new Headers(init?.headers);
-    headers.delete("authorization");
-    return send(input, { ...init, headers });
-  };
+  return (send) => (input, init) =>
+    send(input, own.includes(new URL(String(input)).origin) ? init : withoutToken(init));
 }
 
 /** The certificates of the cluster's own CA, if that has signed the node's certificate. */

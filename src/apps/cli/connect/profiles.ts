@@ -16,6 +16,7 @@ import {
   type DiskLock,
   err,
   ignoreDiskError,
+  jsonFault,
   ok,
   orThrow,
   readOrFail,
@@ -53,7 +54,6 @@ export type Profile = {
 const NAME = /^[A-Za-z0-9][\w.@-]{0,63}$/;
 const TEXT_FIELDS = ["cluster", "origin", "user", "token", "authority", "invitation"] as const;
 const CURRENT = "current";
-const LINES_SEARCHED_MAX = 200;
 const LOCK_WAIT_MS = 10_000;
 const LOCK_POLL_MS = 20;
 
@@ -215,7 +215,9 @@ function parse(name: string, text: string): Result<Profile, string> {
   try {
     fields = { ...JSON.parse(text) };
   } catch {
-    return err(`line ${firstWrongLine(text)} is not valid JSON`);
+    // Only the line is named, because the error of `JSON.parse` may quote the token.
+    const line = text.slice(0, jsonFault(text)?.offset).split("\n").length;
+    return err(`line ${line} is not valid JSON`);
   }
   const { endpoints, members, isExternal, token, authority } = fields;
   const scheme = authority === "" ? "http://" : "https://";
@@ -231,19 +233,4 @@ function parse(name: string, text: string): Result<Profile, string> {
     }).find(([, isValid]) => !isValid)?.[0];
   if (wrong === undefined) return ok({ ...fields, name } as Profile);
   return err(`"${wrong}" is missing or not valid`);
-}
-
-/** Finds the line by trying ever more of them. The error of `JSON.parse` may quote the token. */
-function firstWrongLine(text: string): number {
-  const lines = text.split("\n", LINES_SEARCHED_MAX);
-  const at = lines.findIndex((_, last) => {
-    const beginning = `${lines.slice(0, last + 1).join("\n")}\n`;
-    try {
-      JSON.parse(beginning);
-      return false;
-    } catch (error) {
-      return !new RegExp(`end of JSON|position ${beginning.length}\\b`).test(String(error));
-    }
-  });
-  return at === -1 ? lines.length : at + 1;
 }
