@@ -81,10 +81,6 @@ export function crc32Of(hash: Hash, pieces: readonly Uint8Array[], seed = 0): nu
   return pieces.reduce((check, piece) => hash.crc32(piece, check), seed);
 }
 
-export function hex(bytes: Uint8Array): string {
-  return bytes.toHex();
-}
-
 /**
  * Bytes as printable ASCII for logs, errors and `keva inspect`. Everything else, including the
  * backslash, becomes `\xNN`, so that a key cannot forge a log line or control the terminal.

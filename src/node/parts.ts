@@ -4,7 +4,7 @@
  * whose name begins with `on`. So the dependencies form no cycle. The layering test checks this.
  */
 
-import { err, hex, limits } from "../base/mod.ts";
+import { err, limits } from "../base/mod.ts";
 import type { Links, PeerReport } from "../consensus/peers/mod.ts";
 import { type Index, Raft, TERM_ID_BYTES } from "../consensus/raft/mod.ts";
 import { type DataDirectory, describeStorageError, type StorageError } from "../storage/mod.ts";
@@ -223,7 +223,7 @@ function createRaft(
   const heartbeatTicks = Math.round(heartbeatIntervalMs / (electionTimeoutMs / ELECTION_TICKS));
   return new Raft({
     id: options.self,
-    directory: hex(directory.identity.directory),
+    directory: directory.identity.directory.toHex(),
     hasJoined: registry.hasJoined,
     random: options.ports.random,
     termId: () => options.ports.random.bytes(TERM_ID_BYTES),

@@ -23,7 +23,7 @@
  */
 
 import assert from "node:assert/strict";
-import { err, hex, latin1Bytes, ok } from "../../src/base/mod.ts";
+import { err, latin1Bytes, ok } from "../../src/base/mod.ts";
 import type { FailureCode } from "../../src/node/mod.ts";
 import { type ErrorCode, errorCodes } from "../../src/api/http/errors.ts";
 import { golden } from "../support/golden.ts";
@@ -166,7 +166,7 @@ function unescape(line: string): string {
 /** Writes long repetitions as `{x*N}`, and bytes that are not visible ASCII as `\xNN`. */
 function shorten(line: string): string {
   return line.replace(/(.)\1{40,}/g, (run, char) => `{${char}*${run.length}}`)
-    .replace(/[^\x20-\x7e]/g, (char) => `\\x${hex(latin1Bytes(char))}`);
+    .replace(/[^\x20-\x7e]/g, (char) => `\\x${latin1Bytes(char).toHex()}`);
 }
 
 /** An empty file, so that there is a policy from the beginning. */

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
-import { compareBytes, hex, prefixEnd, successor } from "../../src/base/mod.ts";
+import { compareBytes, prefixEnd, successor } from "../../src/base/mod.ts";
 import { fc } from "../support/property.ts";
 
 const bytes = fc.uint8Array({ maxLength: 4, max: 255 });
 
 Deno.test("compareBytes() orders as the hexadecimal text does", async () => {
   await fc.assert(fc.property(bytes, bytes, (a, b) => {
-    const [x, y] = [hex(a), hex(b)];
+    const [x, y] = [a.toHex(), b.toHex()];
     assert.equal(Math.sign(compareBytes(a, b)), x < y ? -1 : x > y ? 1 : 0);
   }));
 });
@@ -16,7 +16,7 @@ Deno.test("prefixEnd() is behind all that begin with the prefix, and before all 
     const end = prefixEnd(prefix);
     const from = compareBytes(other, prefix) >= 0;
     const inRange = from && (end === null || compareBytes(other, end) < 0);
-    assert.equal(inRange, hex(other).startsWith(hex(prefix)));
+    assert.equal(inRange, other.toHex().startsWith(prefix.toHex()));
   }));
   assert.equal(prefixEnd(Uint8Array.of(255, 255)), null);
   assert.deepEqual(prefixEnd(Uint8Array.of(1, 255)), Uint8Array.of(2));

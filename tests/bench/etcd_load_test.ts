@@ -12,7 +12,6 @@ import { decodeFrame, frameMessages } from "../../src/api/grpc/frames.ts";
 import { Flag, FrameType, FrameWriter, PREFACE } from "../../src/api/http2/frames.ts";
 import { writeField } from "../../src/api/http2/hpack.ts";
 import type { Decoded, Encodable, Schema } from "../../src/api/protobuf/schema.ts";
-import { hex } from "../../src/base/mod.ts";
 import { workload } from "./support.ts";
 
 type Mistake =
@@ -66,7 +65,9 @@ class Store {
     const header = { revision: this.puts };
     if (headers.includes("Range")) {
       const { key, range_end } = decoded(etcd.RANGE_REQUEST, request);
-      const kvs = [...this.#items].filter(([name]) => name >= hex(key) && name < hex(range_end))
+      const kvs = [...this.#items].filter(([name]) =>
+        name >= key.toHex() && name < range_end.toHex()
+      )
         .sort(([a], [b]) => a < b ? -1 : 1).map(([, item]) => item);
       if (this.mistake === "short range") kvs.pop();
       if (this.mistake === "long range") kvs.push(kvs[0]!);
@@ -74,8 +75,8 @@ class Store {
     }
     const { compare, success, failure } = decoded(etcd.TXN_REQUEST, request);
     const { key, mod_revision } = compare[0]!;
-    assert.equal(hex(failure[0]!.request_range!.key), hex(key));
-    const isEqual = Number(mod_revision) === this.#items.get(hex(key))?.mod_revision;
+    assert.equal(failure[0]!.request_range!.key.toHex(), key.toHex());
+    const isEqual = Number(mod_revision) === this.#items.get(key.toHex())?.mod_revision;
     if (!isEqual || this.mistake === "compares") return encoded(etcd.TXN_RESPONSE, { header });
     const put = this.#put(success[0]!.request_put!);
     return encoded(etcd.TXN_RESPONSE, {
@@ -87,7 +88,7 @@ class Store {
 
   #put({ key, value }: Omit<Item, "mod_revision">): { header: { revision: number } } {
     const item = { key, value, mod_revision: ++this.puts };
-    this.#items.set(hex(key), item);
+    this.#items.set(key.toHex(), item);
     for (const watch of this.#watches) watch(item);
     return { header: { revision: this.puts } };
   }

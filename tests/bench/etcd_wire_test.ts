@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { CallFrames, frame, opening } from "../../bench/etcd/frames.ts";
 import { itemFault, KvCall, revisionOf } from "../../bench/etcd/kv.ts";
 import { encodeMessage, MessageReader } from "../../src/api/protobuf/codec.ts";
-import { concat, hex, utf8 } from "../../src/base/mod.ts";
+import { concat, utf8 } from "../../src/base/mod.ts";
 
 function unhex(text: string): Uint8Array {
   return Uint8Array.from(text.match(/[0-9a-f]{2}/g) ?? [], (byte) => parseInt(byte, 16));
@@ -16,13 +16,13 @@ function bytesField(number: number, content: Uint8Array): Uint8Array {
 
 Deno.test("frame() writes length, type, flags and stream", () => {
   const bytes = frame({ type: 1, flags: 5, stream: 0x01020304 }, Uint8Array.of(7, 8));
-  assert.equal(hex(bytes), "000002" + "01" + "05" + "01020304" + "0708");
+  assert.equal(bytes.toHex(), "000002" + "01" + "05" + "01020304" + "0708");
 });
 
 Deno.test("opening() disables the dynamic table and sets the largest windows", () => {
-  const preface = hex(utf8("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"));
+  const preface = utf8("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").toHex();
   const settings = "000012040000000000" + "000100000000" + "000200000000" + "00047fffffff";
-  assert.equal(hex(opening()), preface + settings + "000004080000000000" + "7fff0000");
+  assert.equal(opening().toHex(), preface + settings + "000004080000000000" + "7fff0000");
 });
 
 Deno.test("CallFrames has headers, then the message with its length, for the given stream", () => {
@@ -30,8 +30,8 @@ Deno.test("CallFrames has headers, then the message with its length, for the giv
   call.stream = 5;
   const headers = "000001" + "01" + "04" + "00000005" + "83";
   const data = "000008" + "00" + "01" + "00000005" + "0000000003" + "010203";
-  assert.equal(hex(call.bytes), headers + data);
-  assert.equal(hex(call.bytes.subarray(call.messageAt)), "010203");
+  assert.equal(call.bytes.toHex(), headers + data);
+  assert.equal(call.bytes.subarray(call.messageAt).toHex(), "010203");
   assert.equal(call.flowBytes, 8);
 });
 
@@ -40,8 +40,11 @@ Deno.test("CallFrames splits long messages into several frames, of which the las
   call.stream = 7;
   assert.equal(call.flowBytes, 16_389);
   const second = 9 + 1 + 9 + 16_384;
-  assert.equal(hex(call.bytes.subarray(10, 19)), "004000" + "00" + "00" + "00000007");
-  assert.equal(hex(call.bytes.subarray(second, second + 9)), "000005" + "00" + "01" + "00000007");
+  assert.equal(call.bytes.subarray(10, 19).toHex(), "004000" + "00" + "00" + "00000007");
+  assert.equal(
+    call.bytes.subarray(second, second + 9).toHex(),
+    "000005" + "00" + "01" + "00000007",
+  );
   assert.equal(call.bytes.length, second + 9 + 5);
 });
 
@@ -55,7 +58,7 @@ Deno.test("MessageReader finds fields in order, numbers beyond 32 bits, and inne
   assert.equal(header.value, 2 ** 42);
   assert.ok(!header.find(4));
   assert.ok(reader.find(5));
-  assert.equal(hex(message.subarray(reader.start, reader.end)), "61");
+  assert.equal(message.subarray(reader.start, reader.end).toHex(), "61");
   assert.ok(!reader.find(6));
 });
 

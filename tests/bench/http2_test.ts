@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { CallFrames, frame } from "../../bench/etcd/frames.ts";
 import { type Check, Http2Connection } from "../../bench/etcd/http2.ts";
 import { FrameType } from "../../src/api/http2/frames.ts";
-import { concat, hex } from "../../src/base/mod.ts";
+import { concat } from "../../src/base/mod.ts";
 
 const STATUS_0 = Uint8Array.of(0, 0x88, 0x9a, 0xca, 0xc8, 0xb2, 0x12, 0x34, 0xda, 0x8f, 1, 0x30);
 const STATUS_9 = Uint8Array.of(...STATUS_0.subarray(0, -1), 0x39);
@@ -69,7 +69,7 @@ function trailers(stream: number, block = STATUS_0): Uint8Array {
 /** A check that records the messages. */
 function seeing(seen: string[]): Check {
   return (bytes, start, end) => {
-    seen.push(hex(bytes.subarray(start, end)));
+    seen.push(bytes.subarray(start, end).toHex());
     return null;
   };
 }
@@ -156,9 +156,9 @@ Deno.test("pings and settings are acknowledged", () =>
   withPeer(async ({ received, send }) => {
     const data = Uint8Array.of(1, 2, 3, 4, 5, 6, 7, 8);
     await send(frame({ type: FrameType.settings }, new Uint8Array()));
-    assert.equal(hex(await received(9)), "000000" + "04" + "01" + "00000000");
+    assert.equal((await received(9)).toHex(), "000000" + "04" + "01" + "00000000");
     await send(frame({ type: FrameType.ping }, data));
-    assert.equal(hex(await received(17)), "000008" + "06" + "01" + "00000000" + hex(data));
+    assert.equal((await received(17)).toHex(), "000008" + "06" + "01" + "00000000" + data.toHex());
   }));
 
 Deno.test("a call waits while the window of the peer is too small", () =>

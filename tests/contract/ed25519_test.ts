@@ -1,7 +1,6 @@
 /** Ed25519 with the test vectors of RFC 8032, section 7.1. */
 
 import assert from "node:assert/strict";
-import { hex } from "../../src/base/mod.ts";
 import { privateKeyPem } from "../../src/model/keys/mod.ts";
 import { ed25519 } from "../../src/server/platform/mod.ts";
 
@@ -18,6 +17,6 @@ const VECTORS = [
 
 Deno.test("ed25519 publicKey() is that of RFC 8032", () => {
   for (const [seed, publicKey] of VECTORS) {
-    assert.equal(hex(ed25519.publicKey(privateKeyPem(Uint8Array.fromHex(seed)))), publicKey);
+    assert.equal(ed25519.publicKey(privateKeyPem(Uint8Array.fromHex(seed))).toHex(), publicKey);
   }
 });

@@ -1,7 +1,7 @@
 /** The contract of the Hash port, with the published test vectors. */
 
 import assert from "node:assert/strict";
-import { concat, type Hash, hex, utf8 } from "../../src/base/mod.ts";
+import { concat, type Hash, utf8 } from "../../src/base/mod.ts";
 import { fc } from "../support/property.ts";
 
 export function hashSuite(name: string, make: () => Hash): void {
@@ -23,11 +23,11 @@ export function hashSuite(name: string, make: () => Hash): void {
   Deno.test(`${name} sha256() is SHA-256`, () => {
     const hash = make();
     assert.equal(
-      hex(hash.sha256(utf8(""))),
+      hash.sha256(utf8("")).toHex(),
       "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855",
     );
     assert.equal(
-      hex(hash.sha256(utf8("abc"))),
+      hash.sha256(utf8("abc")).toHex(),
       "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad",
     );
   });

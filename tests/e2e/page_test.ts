@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import type { BrowserContext } from "playwright-core";
-import { hex, utf8 } from "../../src/base/mod.ts";
+import { utf8 } from "../../src/base/mod.ts";
 import { KevaClient } from "../../src/client/mod.ts";
 import { testWith } from "../support/needs.ts";
 import { pause, until } from "../support/wait.ts";
@@ -280,7 +280,7 @@ async function badData({ browser, client, n1 }: Stage): Promise<void> {
   await visit.page.locator("textarea").fill("c3 28 00");
   await visit.button("Save").click();
   await visit.sees("c3 28 00", "pre");
-  assert.equal(hex((await client.get(binary))?.value as Uint8Array), "c32800");
+  assert.equal(((await client.get(binary))?.value as Uint8Array).toHex(), "c32800");
   await visit.check("bad-data");
 
   await open("bad/large");

@@ -3,7 +3,7 @@
  * string with one character per byte. Lines that start with # are comments.
  */
 
-import { hex, latin1Bytes } from "../../src/base/mod.ts";
+import { latin1Bytes } from "../../src/base/mod.ts";
 
 export function readCorpus(name: string): Uint8Array[] {
   let text: string;
@@ -40,5 +40,5 @@ export function parseInput(line: string): Uint8Array {
 /** Formats an input as a line of the corpus. */
 export function inputLine(bytes: Uint8Array): string {
   const isText = bytes.every((byte) => byte === 10 || byte === 13 || (byte >= 32 && byte < 127));
-  return isText && bytes.length > 0 ? JSON.stringify(String.fromCharCode(...bytes)) : hex(bytes);
+  return isText && bytes.length > 0 ? JSON.stringify(String.fromCharCode(...bytes)) : bytes.toHex();
 }

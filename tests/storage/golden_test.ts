@@ -5,7 +5,7 @@
  */
 
 import assert from "node:assert/strict";
-import { hex, utf8 } from "../../src/base/mod.ts";
+import { utf8 } from "../../src/base/mod.ts";
 import { FIRST_LEVEL, LEVELS } from "../../src/model/mod.ts";
 import { inspectDirectory } from "../../src/storage/mod.ts";
 import { UPDATE } from "../support/golden.ts";
@@ -74,7 +74,7 @@ function fixture(url: URL, actual: string): string {
 /** Has 32 bytes per line, the length of a frame header. */
 function asLines(bytes: Uint8Array): string {
   const lines: string[] = [];
-  for (let at = 0; at < bytes.length; at += 32) lines.push(hex(bytes.subarray(at, at + 32)));
+  for (let at = 0; at < bytes.length; at += 32) lines.push(bytes.subarray(at, at + 32).toHex());
   return lines.join("\n") + "\n";
 }
 

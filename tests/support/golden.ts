@@ -4,7 +4,6 @@
  */
 
 import assert from "node:assert/strict";
-import { hex } from "../../src/base/mod.ts";
 
 export const UPDATE: boolean = Deno.env.get("KEVA_UPDATE") === "1";
 
@@ -20,7 +19,7 @@ export function hexDump(bytes: Uint8Array): string {
   let text = "";
   for (let at = 0; at < bytes.length; at += 16) {
     const row = bytes.subarray(at, at + 16);
-    const digits = hex(row).replace(/../g, "$& ").padEnd(48);
+    const digits = row.toHex().replace(/../g, "$& ").padEnd(48);
     const letters = Array.from(row, (byte) => byte > 32 && byte < 127 ? byte : 46);
     text += `${at.toString(16).padStart(4, "0")}  ${digits} ${String.fromCharCode(...letters)}\n`;
   }

@@ -1,6 +1,6 @@
 /** Logins to `keva ui`: a short-lived, single-use code is exchanged for a session token. */
 
-import { type Clock, type Hash, hex, limits, type Random, utf8 } from "../../base/mod.ts";
+import { type Clock, type Hash, limits, type Random, utf8 } from "../../base/mod.ts";
 
 const SECRET_BYTES = 24;
 
@@ -41,11 +41,11 @@ export class Sessions {
   }
 
   #newSecret(): string {
-    return hex(this.#ports.random.bytes(SECRET_BYTES));
+    return this.#ports.random.bytes(SECRET_BYTES).toHex();
   }
 
   #hashOf(secret: string): string {
-    return hex(this.#ports.hash.sha256(utf8(secret)));
+    return this.#ports.hash.sha256(utf8(secret)).toHex();
   }
 }
 

@@ -17,7 +17,7 @@ import {
   splitLocation,
   unpackBackup,
 } from "../../storage/backup/mod.ts";
-import { bytesEqual, CommandError, hex, ignoreDiskError, ok, type Result } from "../../base/mod.ts";
+import { bytesEqual, CommandError, ignoreDiskError, ok, type Result } from "../../base/mod.ts";
 import type { BackupLocation } from "../../model/mod.ts";
 import { directoryOf } from "../../server/host/mod.ts";
 import type { RecordSource } from "../../state/kv/mod.ts";
@@ -94,7 +94,7 @@ export async function revocationsAfter(
       const found = await clustersOfUnnamed(origin === undefined ? [] : unnamed, reading);
       const files = [
         ...clusters.filter((one) => (id ?? origin)?.startsWith(one.id)),
-        ...found.filter((one) => one.id === hex(content.head.cluster)),
+        ...found.filter((one) => one.id === content.head.cluster.toHex()),
       ];
       own = await ownNewest(own, { files, origin }, reading);
       const all = { clusters: [...clusters, ...found], id, restoresMax: request.restoresMax };
@@ -165,7 +165,7 @@ async function clustersOfUnnamed(
     if (!read.ok && read.error.isDamaged) continue;
     const { cluster, ref } = known(read);
     const revision = ref.position.index;
-    all.push({ file, cluster: file, id: hex(cluster), revision, atMs: 0, hasChecksum: false });
+    all.push({ file, cluster: file, id: cluster.toHex(), revision, atMs: 0, hasChecksum: false });
   }
   all.sort((a, b) => a.revision - b.revision);
   return Array.from(
@@ -235,7 +235,7 @@ function descendsFrom(records: RecordSource, ancestor: Content): boolean {
 }
 
 function originOf({ head, records }: Content): string | undefined {
-  return storedRegistry(records, hex(head.cluster))?.origin;
+  return storedRegistry(records, head.cluster.toHex())?.origin;
 }
 
 function revisionOf({ head }: Content): number {

@@ -3,7 +3,7 @@
  * because it is derived from the name.
  */
 
-import { type Hash, hex, utf8 } from "../../base/mod.ts";
+import { type Hash, utf8 } from "../../base/mod.ts";
 import { isBootstrapping, type Membership } from "../raft/mod.ts";
 
 const ORIGIN_BYTES = 16;
@@ -15,5 +15,5 @@ const ORIGIN_BYTES = 16;
 export function deriveUniqueClusterId(hash: Hash, membership: Membership): string | null {
   if (membership.voters.length === 0 || isBootstrapping(membership)) return null;
   const directories = membership.voters.map(({ directory }) => directory).sort();
-  return hex(hash.sha256(utf8(directories.join())).slice(0, ORIGIN_BYTES));
+  return hash.sha256(utf8(directories.join())).slice(0, ORIGIN_BYTES).toHex();
 }

@@ -9,7 +9,6 @@ import {
   type ByteReader,
   type ByteWriter,
   type Hash,
-  hex,
   limits,
   type PublicKeyBytes,
   utf8,
@@ -154,7 +153,7 @@ export function firstRegistryCommand(
  * an invitation's secret, but no secret matches it.
  */
 export function readmissionRecordName(hash: Hash, name: NodeId): string {
-  return hex(hash.sha256(utf8(`a node returns after a restore, and its name is ${name}`)));
+  return hash.sha256(utf8(`a node returns after a restore, and its name is ${name}`)).toHex();
 }
 
 /**
@@ -162,7 +161,7 @@ export function readmissionRecordName(hash: Hash, name: NodeId): string {
  * data directory `directory`. It looks like the hash of a secret, but no secret matches it.
  */
 export function admissionRecordName(hash: Hash, invitation: string, directory: string): string {
-  return hex(hash.sha256(utf8(`the invitation ${invitation} has admitted ${directory}`)));
+  return hash.sha256(utf8(`the invitation ${invitation} has admitted ${directory}`)).toHex();
 }
 
 /**

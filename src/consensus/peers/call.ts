@@ -7,7 +7,7 @@
  * which this folder does not decode.
  */
 
-import { err, hex, limits, ok, type PublicKeyBytes, type Result } from "../../base/mod.ts";
+import { err, limits, ok, type PublicKeyBytes, type Result } from "../../base/mod.ts";
 import type { Member } from "../raft/mod.ts";
 import { encodeFrame } from "./frame.ts";
 import {
@@ -87,7 +87,7 @@ export async function serveCall(
 ): Promise<void> {
   const { stream, greeting } = incoming;
   // The name of the receiver is not checked, because a caller may know only an address.
-  const isOld = isPredecessor?.(hex(greeting.cluster)) === true;
+  const isOld = isPredecessor?.(greeting.cluster.toHex()) === true;
   const fits = isOld ? ok() : checkGreeting({ ...greeting, to: self.id }, self);
   // A node of the cluster that this one was restored from is answered with its own format levels.
   const shown = isOld ? { ...self, levels: greeting.levels } : self;
@@ -130,5 +130,5 @@ async function receive(
   const { kind, body } = frame.value;
   if (kind !== BODY) return err("unexpected frame");
   const { host } = connection.remote;
-  return ok({ id: from, directory: hex(directory), cluster: hex(cluster), key, host, body });
+  return ok({ id: from, directory: directory.toHex(), cluster: cluster.toHex(), key, host, body });
 }

@@ -21,7 +21,6 @@ import {
   DecodeError,
   err,
   type Hash,
-  hex,
   ok,
   printableText,
   type Result,
@@ -152,7 +151,7 @@ export function checkGreeting(greeting: Greeting, self: SelfIdentity): Result<vo
   }
   if (!bytesEqual(cluster, self.cluster)) {
     return refused(
-      `${name} belongs to cluster ${hex(cluster)}, but ${self.id} to ${hex(self.cluster)}: the ` +
+      `${name} belongs to cluster ${cluster.toHex()}, but ${self.id} to ${self.cluster.toHex()}: the ` +
         "names of their clusters differ, or they were not restored from the same backup with the " +
         "same --after-revision",
     );

@@ -8,7 +8,7 @@
  * checks, and the stored starts give the same protection.
  */
 
-import { bytesEqual, hex } from "../../base/mod.ts";
+import { bytesEqual } from "../../base/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
 import { type Greeting, plainRefusal } from "./handshake.ts";
 import type { Refusal } from "./types.ts";
@@ -48,7 +48,7 @@ export class PeerIdentities {
   /** The data directory of `peer`, in hex; undefined before its first connection. */
   directoryOf(peer: NodeId): string | undefined {
     const seen = this.#seen.get(peer);
-    return seen && hex(seen.directory);
+    return seen && seen.directory.toHex();
   }
 
   /** The highest format level that `peer` supports; undefined before its first connection. */
@@ -59,13 +59,13 @@ export class PeerIdentities {
   /** Checks a peer's data directory and boot counter. Returns why it is refused, or stores them. */
   admit(greeting: Greeting): Refusal | null {
     const { from, directory, boot } = greeting;
-    const refused = this.#checkMember(from, hex(directory));
+    const refused = this.#checkMember(from, directory.toHex());
     if (refused !== null) return refused;
     const seen = this.#seen.get(from);
     const isBinding = seen !== undefined && !this.isOutdated(from) && !this.#mayChange(from);
     if (isBinding && !bytesEqual(seen.directory, directory)) {
       return plainRefusal(
-        `${from} had data directory ${hex(seen.directory)} before, now ${hex(directory)}`,
+        `${from} had data directory ${seen.directory.toHex()} before, now ${directory.toHex()}`,
       );
     }
     const last = this.#starts.get(from);
@@ -87,7 +87,7 @@ export class PeerIdentities {
   }
 
   isMember({ from, directory }: Greeting): boolean {
-    return this.#checkMember(from, hex(directory)) === null;
+    return this.#checkMember(from, directory.toHex()) === null;
   }
 
   /** Forgets a removed peer, so that a new member can take its name. */

@@ -13,7 +13,7 @@
  * ```
  */
 
-import { type ByteReader, ByteWriter, decode, hex, type Result } from "../../base/mod.ts";
+import { type ByteReader, ByteWriter, decode, type Result } from "../../base/mod.ts";
 import { TERM_ID_BYTES } from "./history.ts";
 import type {
   Entry,
@@ -91,7 +91,7 @@ function writeTermStarts(writer: ByteWriter, starts: readonly TermStart[]): void
 function readTermStarts(reader: ByteReader): TermStart[] {
   const starts: TermStart[] = [];
   for (let left = reader.u16(); left > 0; left--) {
-    starts.push({ ...readPosition(reader), id: hex(reader.raw(TERM_ID_BYTES)) });
+    starts.push({ ...readPosition(reader), id: reader.raw(TERM_ID_BYTES).toHex() });
   }
   return starts;
 }

@@ -13,7 +13,6 @@
  * `TERM_STARTS_MAX` term starts.
  */
 
-import { hex } from "../../base/mod.ts";
 import { majority } from "./quorum.ts";
 import type {
   Entry,
@@ -33,7 +32,7 @@ export const TERM_ID_BYTES = 24;
 
 export function termStartFromEntry({ kind, index, term, payload }: Entry): TermStart | undefined {
   if (kind !== "noop" || payload.length !== TERM_ID_BYTES) return undefined;
-  return { index, term, id: hex(payload) };
+  return { index, term, id: payload.toHex() };
 }
 
 /** The latest term starts up to `index`, as many as fit into a snapshot or a message. */

@@ -6,7 +6,7 @@
  */
 
 import { NO_TERM_MARK, type OwnFiles } from "../../storage/backup/mod.ts";
-import { err, hex, limits, ok, type Result, utf8 } from "../../base/mod.ts";
+import { err, limits, ok, type Result, utf8 } from "../../base/mod.ts";
 import { type KvState, SettingRecord } from "../../state/kv/mod.ts";
 import type { Index } from "../../consensus/raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
@@ -39,7 +39,7 @@ export async function leaveOtherHistory(
   const { clock, execute, linearize, log, node, origin, state } = context;
   const deadlineAt = clock.now() + limits.requestTimeoutMs;
   if (!hasOtherHistory(context, files)) return ok(false);
-  const id = hex(node.ports.random.bytes(16));
+  const id = node.ports.random.bytes(16).toHex();
   // This command fails if another node changes the backup id before it is applied.
   const command = BACKUP_ID.update(state(), { origin: origin() as string, id });
   // Catch up with the leader, and check again. The backups may contain writes that this node lacks
@@ -64,7 +64,7 @@ export async function leaveOtherHistory(
  */
 export function termMarkAt({ node, raft }: NodeContext, index: Index): string {
   const start = raft.termStarts.findLast((start) => start.index <= index);
-  return start ? hex(node.ports.hash.sha256(utf8(start.id)).subarray(0, 3)) : NO_TERM_MARK;
+  return start ? node.ports.hash.sha256(utf8(start.id)).subarray(0, 3).toHex() : NO_TERM_MARK;
 }
 
 function hasOtherHistory(context: NodeContext, { full, changes }: OwnFiles): boolean {

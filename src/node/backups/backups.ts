@@ -11,7 +11,7 @@ import {
   ScheduledBackupManager,
   type ScheduledBackupSettings,
 } from "../../storage/backup/mod.ts";
-import { hex, untilDeadline } from "../../base/mod.ts";
+import { untilDeadline } from "../../base/mod.ts";
 import { storedRegistry } from "../../consensus/members/mod.ts";
 import type { BackupReport, PeerReport } from "../../consensus/peers/mod.ts";
 import type { NodeId } from "../../consensus/raft/mod.ts";
@@ -96,7 +96,7 @@ export class Backups {
       cluster,
       origin,
       backupId,
-      originIn: ({ head, records }) => storedRegistry(records, hex(head.cluster))?.origin,
+      originIn: ({ head, records }) => storedRegistry(records, head.cluster.toHex())?.origin,
       pause: () => this.#maker.pause(),
     });
     const isObjectStorage = plan.store.location.startsWith("s3://");

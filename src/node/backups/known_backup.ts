@@ -10,7 +10,7 @@ import {
   lastBackupFields,
   type ScheduledBackupManager,
 } from "../../storage/backup/mod.ts";
-import { hex, limits, utf8 } from "../../base/mod.ts";
+import { limits, utf8 } from "../../base/mod.ts";
 import type { LastBackup } from "../../model/wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import { backupIdOf } from "./backup_id.ts";
@@ -28,7 +28,7 @@ export class KnownBackup {
   constructor(context: NodeContext, keeper: ScheduledBackupManager) {
     this.#context = context;
     this.#keeper = keeper;
-    this.#clusterId = hex(context.directory.identity.cluster);
+    this.#clusterId = context.directory.identity.cluster.toHex();
   }
 
   get last(): LastBackup | undefined {

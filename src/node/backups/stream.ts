@@ -1,6 +1,5 @@
 /** Streams the current state to a client that downloads a backup. */
 
-import { hex } from "../../base/mod.ts";
 import { imageBlocks } from "../../state/kv/mod.ts";
 import { snapshotFrames } from "../../storage/mod.ts";
 import type { NodeContext } from "../core/context.ts";
@@ -21,11 +20,11 @@ export function streamBackup(context: Context, onClose: () => void): Backup {
   const snapshotData = state().freeze();
   const head = { cluster: directory.identity.cluster, ref, level: snapshotData.level };
   const blocks = imageBlocks(snapshotData.blocks(), directory.values);
-  const origin = context.origin() ?? hex(head.cluster);
+  const origin = context.origin() ?? head.cluster.toHex();
   const backupId = backupIdOf(state(), origin);
   return {
     cluster: node.clusterName,
-    clusterId: hex(head.cluster),
+    clusterId: head.cluster.toHex(),
     origin,
     ...backupId !== origin && { backupId },
     ...context.recipients.chosen && { needsEncryption: true },

@@ -4,7 +4,7 @@
  * Requests and answers are JSON that only `service/` interprets.
  */
 
-import { err, hex, ok, type Result, untilDeadline } from "../../base/mod.ts";
+import { err, ok, type Result, untilDeadline } from "../../base/mod.ts";
 import type { NodeId } from "../../consensus/raft/mod.ts";
 import type { ClusterView } from "./cluster_view.ts";
 import type { NodeContext } from "./context.ts";
@@ -41,7 +41,7 @@ export class Relay {
     const report = await cluster.ask(to, Math.max(0, deadlineAt - clock.now()));
     if (report === undefined) return err("unreachable");
     // The id is random, so that an answer from before a restart cannot match a new request.
-    const id = hex(node.ports.random.bytes(ID_BYTES));
+    const id = node.ports.random.bytes(ID_BYTES).toHex();
     if (!this.#send(to, { id, request })) return err("unreachable");
     const { promise, resolve } = Promise.withResolvers<unknown>();
     this.#pending.set(id, { to, resolve });

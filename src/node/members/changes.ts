@@ -11,7 +11,6 @@
 import {
   bytesEqual,
   err,
-  hex,
   hostAndPort,
   isSameLocation,
   isWildcard,
@@ -207,7 +206,7 @@ export class MemberChanges implements MemberOperations {
     const { node: { ports, self, clusterName }, steadyTimeMs } = this.#parts;
     const { id, directory } = caller;
     const { secret, location } = application;
-    const hash = hex(ports.hash.sha256(secret));
+    const hash = ports.hash.sha256(secret).toHex();
     return await this.#change(ports.clock.now() + limits.requestTimeoutMs, async (registry) => {
       const invitation = registry.invitations.find((one) =>
         one.hash === hash && (one.name === id || one.name === ANY_NODE_NAME)
@@ -297,7 +296,7 @@ export class MemberChanges implements MemberOperations {
     const keys = node.keys === undefined ? [] : [node.keys.publicKeyOf(secret)];
     const by = author === null ? undefined : findInvitationAuthor(state(), author);
     const signed = by && { author: by };
-    const stored = { hash: hex(hash.sha256(secret)), name, keys, usedBy: null, ...signed };
+    const stored = { hash: hash.sha256(secret).toHex(), name, keys, usedBy: null, ...signed };
     let expiresMs = 0;
     const changed = await this.#change(deadlineAt, async (registry) => {
       const planned = await plan(registry);

@@ -8,7 +8,7 @@
  * while no founder is connected.
  */
 
-import { hex, limits, type PublicKeyBytes } from "../../base/mod.ts";
+import { limits, type PublicKeyBytes } from "../../base/mod.ts";
 import { changeRegistryCommand, entryOf, type RegistryEntry } from "../../consensus/members/mod.ts";
 import type { NodeId } from "../../consensus/raft/mod.ts";
 import { type GrantedAndRevokedKeys, withoutKeys } from "./local_registry.ts";
@@ -50,7 +50,8 @@ export class FounderKeySync {
 
   #report(): void {
     const { self, registry, links } = this.#parts;
-    const keysOf = (id: NodeId) => (registry.keysInFiles.get(id) ?? []).map(hex);
+    const keysOf = (id: NodeId) =>
+      (registry.keysInFiles.get(id) ?? []).map((bytes) => bytes.toHex());
     const report = Object.fromEntries(this.#founders.map(({ id }) => [id, keysOf(id)]));
     this.#reports.set(self, report);
     for (const { id } of registry.entries) links.send(id, { kind: "keyReport", keys: report });
@@ -71,7 +72,9 @@ export class FounderKeySync {
     for (const { id, keys } of this.#founders) {
       const lists = [...this.#reports].filter(([by]) => by !== id).map(([, report]) => report[id])
         .filter((list) => list !== undefined);
-      const own = [...keys, ...this.#parts.registry.keysInFiles.get(id) ?? []].map(hex);
+      const own = [...keys, ...this.#parts.registry.keysInFiles.get(id) ?? []].map((bytes) =>
+        bytes.toHex()
+      );
       const all = [...new Set([...own, ...lists.flat()])];
       const lead = (key: string) =>
         2 * lists.filter((list) => list.includes(key)).length - lists.length;

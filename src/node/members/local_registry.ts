@@ -11,7 +11,6 @@
 import {
   type Address,
   bytesEqual,
-  hex,
   isSameAddress,
   isSameLocation,
   locationText,
@@ -84,8 +83,8 @@ export class LocalRegistry {
 
   constructor(node: NodeOptions, identity: Identity, state: KvState) {
     this.#node = node;
-    this.self = { id: node.self, directory: hex(identity.directory) };
-    this.cluster = hex(identity.cluster);
+    this.self = { id: node.self, directory: identity.directory.toHex() };
+    this.cluster = identity.cluster.toHex();
     this.#keysInFiles = node.keys?.authorised ?? new Map();
     this.file = new SideFile({ ...node.ports, path: node.directory }, "members");
     this.#load();

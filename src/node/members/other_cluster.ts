@@ -3,7 +3,6 @@
  * arises when a founding member loses its disk or is restored, while the other members go on.
  */
 
-import { hex } from "../../base/mod.ts";
 import {
   clusterReplacedNotice,
   entryOf,
@@ -61,7 +60,7 @@ export class DuplicateClusterDetector {
   idsToTry(peers: readonly NodeId[]): Uint8Array[] {
     const { node, registry, raft } = this.#parts;
     if (!peers.some((id) => entryOf(registry.applied, id)?.isFounder)) return [];
-    const ids = new Set([hex(clusterId(node.ports.hash, node.clusterName))]);
+    const ids = new Set([clusterId(node.ports.hash, node.clusterName).toHex()]);
     // Try the id of the cluster that this one was restored from, but only while we have a leader.
     // Such a call can make the receiver stop serving. Without a leader, this cluster may be a
     // restore that the operator has abandoned, and must not stop another cluster.

@@ -1,7 +1,6 @@
 /** Keeps the address, keys and version in this node's member registry entry up to date. */
 
 import {
-  hex,
   isSameLocation,
   isWildcard,
   limits,
@@ -67,7 +66,8 @@ export class RegistryEntryUpdater {
     const own = ownLocation(node);
     const location = isWildcard(own.host) ? entry.location : own;
     const isRight = isSameLocation(location, entry.location) && entry.version === node.version &&
-      entry.keys.map(hex).join() === this.#keys.map(hex).join();
+      entry.keys.map((bytes) => bytes.toHex()).join() ===
+        this.#keys.map((bytes) => bytes.toHex()).join();
     return isRight ? null : { ...entry, location, keys: this.#keys, version: node.version };
   }
 }

@@ -3,7 +3,7 @@
  * to join, it answers every connection to its port with the id of its data directory.
  */
 
-import { type Address, hex, limits, type Listener, NetworkError } from "../../base/mod.ts";
+import { type Address, limits, type Listener, NetworkError } from "../../base/mod.ts";
 import type { Ports } from "../core/options.ts";
 
 /**
@@ -35,7 +35,7 @@ export async function checkReachable(
     }
     timer.cancel();
     connection.close();
-    return hex(answer) === directory ? null : "another program is there";
+    return answer.toHex() === directory ? null : "another program is there";
   } catch (error) {
     if (!(error instanceof NetworkError)) throw error;
     return error.reason;

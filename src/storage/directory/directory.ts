@@ -9,7 +9,6 @@ import {
   type DiskFile,
   type DiskLock,
   err,
-  hex,
   ok,
   type Result,
   u32At,
@@ -205,9 +204,9 @@ function describeIdentity(
   if (!read.ok) return read.error.reason;
   if (read.value === undefined) return undefined;
   const { cluster, epoch, node } = read.value;
-  return `it is node ${node} of cluster ${hex(cluster)}, ` +
+  return `it is node ${node} of cluster ${cluster.toHex()}, ` +
     `this process is node ${options.node} of cluster ${
-      hex(deriveClusterId({ ...options, epoch }))
+      deriveClusterId({ ...options, epoch }).toHex()
     }`;
 }
 
@@ -252,7 +251,7 @@ async function recover(
   for (const { row, path, offset, reason } of [...log.decisions, ...state.decisions]) {
     options.log.warn("recovery decision", { row, path, offset, reason });
   }
-  const directory = hex(identity.directory);
+  const directory = identity.directory.toHex();
   options.log.info("data directory open", { path, directory, boot: identity.boot });
 
   const wal = new SegmentedWal(

@@ -4,7 +4,7 @@
  * join can be repeated as the same member.
  */
 
-import { bytesEqual, err, hex, ok, type Result } from "../../base/mod.ts";
+import { bytesEqual, err, ok, type Result } from "../../base/mod.ts";
 import type { DirectoryRef } from "../files/directory_ref.ts";
 import { type StorageError, storageError, tryDisk, tryDiskAsync } from "../format/errors.ts";
 import { deriveClusterId, identityPath, readIdentity } from "../files/identity.ts";
@@ -126,7 +126,7 @@ async function findId(
     }
     const isForeign = !bytesEqual(cluster, deriveClusterId(options));
     if (isForeign || node !== options.node) {
-      const owner = isForeign ? `${node} of another cluster (${hex(cluster)})` : node;
+      const owner = isForeign ? `${node} of another cluster (${cluster.toHex()})` : node;
       return err(storageError("used", path, `it has the data of ${owner}`));
     }
     const remedy =

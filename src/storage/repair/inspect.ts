@@ -9,7 +9,6 @@
 import {
   type Disk,
   type Hash,
-  hex,
   ok,
   printable,
   printableText,
@@ -112,8 +111,8 @@ function sequenceInHead(bytes: Uint8Array): number {
 function printHead(print: (line: string) => void, head: SegmentHead, frame: Frame): void {
   const { header } = frame;
   print(`  at 0: frame ${header.sequence}, segment head, ${showCheck(header)}`);
-  print(`    format ${header.version}, node ${safe(head.node)}, cluster ${hex(head.cluster)}`);
-  print(`    directory ${hex(head.directory)}`);
+  print(`    format ${header.version}, node ${safe(head.node)}, cluster ${head.cluster.toHex()}`);
+  print(`    directory ${head.directory.toHex()}`);
   print(`    ${showHard(head.hard)}`);
   print(`    ${showSnapshotRef(head.snapshotRef)}`);
   print(`    last ${showPosition(head.last)}`);
@@ -251,7 +250,7 @@ function showPart(part: SnapshotPart): string[] {
       const { cluster, ref, valueFiles } = part.head;
       const kind = valueFiles === undefined ? "" : ", a checkpoint";
       return [
-        `snapshot at ${showPosition(ref.position)}, cluster ${hex(cluster)}${kind}`,
+        `snapshot at ${showPosition(ref.position)}, cluster ${cluster.toHex()}${kind}`,
         showMembership(ref.membership),
       ];
     }
@@ -275,8 +274,10 @@ export function inspectDirectory(options: InspectOptions): void {
   if (!identity.ok) print(`  identity: ${describeStorageError(identity.error)}`);
   else if (owner === undefined) print("  identity: missing");
   else {
-    print(`  identity: node ${safe(owner.node)}, cluster ${hex(owner.cluster)}`);
-    print(`  directory ${hex(owner.directory)}, format ${owner.formatVersion}, boot ${owner.boot}`);
+    print(`  identity: node ${safe(owner.node)}, cluster ${owner.cluster.toHex()}`);
+    print(
+      `  directory ${owner.directory.toHex()}, format ${owner.formatVersion}, boot ${owner.boot}`,
+    );
   }
   inspectSegments(options, owner);
   const snapshots = `${path}/snapshots`;

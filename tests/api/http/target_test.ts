@@ -9,7 +9,7 @@ import {
   splitTarget,
   targetsKeyRoute,
 } from "../../../src/api/http/target.ts";
-import { hex, latin1Bytes, type Result } from "../../../src/base/mod.ts";
+import { latin1Bytes, type Result } from "../../../src/base/mod.ts";
 import { keyTarget } from "../../../src/client/encoding/key_target.ts";
 import type { HttpError } from "../../../src/api/http/errors.ts";
 import { fc } from "../../support/property.ts";
@@ -18,7 +18,7 @@ import { fc } from "../../support/property.ts";
 function keyOf(rest: string, known: readonly string[] = ["key64"]): string {
   const target = latin1Bytes(KEY_ROUTE_PREFIX + rest);
   assert.ok(targetsKeyRoute(target));
-  return show(parseKeyRouteTarget(target, known), ({ key }) => hex(key));
+  return show(parseKeyRouteTarget(target, known), ({ key }) => key.toHex());
 }
 
 function show<T>(result: Result<T, HttpError>, value: (ok: T) => string): string {
@@ -84,7 +84,7 @@ Deno.test("parseKeyRouteTarget() parses the examples of its table", () => {
     "?key64=Li4&key64=Li4": "parameterInvalid",
   };
   for (const [rest, key] of Object.entries(table)) {
-    const wanted = rest.startsWith("a&b") ? hex(latin1Bytes(rest)) : key;
+    const wanted = rest.startsWith("a&b") ? latin1Bytes(rest).toHex() : key;
     assert.equal(keyOf(rest), wanted, rest);
   }
 });
@@ -93,7 +93,7 @@ Deno.test("parseKeyRouteTarget() copies the key", () => {
   const target = latin1Bytes(`${KEY_ROUTE_PREFIX}abc`);
   const parsed = parseKeyRouteTarget(target, []);
   target.fill(0);
-  assert.equal(show(parsed, ({ key }) => hex(key)), "616263");
+  assert.equal(show(parsed, ({ key }) => key.toHex()), "616263");
 });
 
 const bytes = fc.uint8Array({ minLength: 1, maxLength: 200 });
@@ -110,7 +110,7 @@ Deno.test("parseKeyRouteTarget() decodes every encoding of a key", async () => {
           rest += `%${choices.next().value ? digits : digits.toUpperCase()}`;
         }
       }
-      assert.equal(keyOf(rest), hex(key));
+      assert.equal(keyOf(rest), key.toHex());
     }),
     { numRuns: 2000 },
   );
@@ -122,7 +122,7 @@ Deno.test("parseKeyRouteTarget() decodes the targets of KevaClient", async () =>
   await fc.assert(
     fc.property(fc.oneof(bytes, dots), (key) => {
       const parsed = parseKeyRouteTarget(latin1Bytes(keyTarget(key)), ["key64"]);
-      assert.equal(show(parsed, (ok) => hex(ok.key)), hex(key));
+      assert.equal(show(parsed, (ok) => ok.key.toHex()), key.toHex());
     }),
     { numRuns: 2000 },
   );

@@ -1,7 +1,7 @@
 /** Handshakes: who may connect to a node, and that invalid connections cost it little. */
 
 import assert from "node:assert/strict";
-import { ByteWriter, type Connection, hex, limits, utf8 } from "../../../src/base/mod.ts";
+import { ByteWriter, type Connection, limits, utf8 } from "../../../src/base/mod.ts";
 import { LEVELS } from "../../../src/model/mod.ts";
 import { encodeMessage } from "../../../src/consensus/peers/codec.ts";
 import { type Frame, FrameReader, writeFrame } from "../../../src/consensus/peers/frame.ts";
@@ -181,7 +181,7 @@ Deno.test("PeerIdentities forget a directory that the membership has ruled out",
   assert.equal(identities.directoryOf("n2"), undefined);
   assert.equal(admit("emptied"), null);
   assert.match(admit("true")?.reason ?? "", /n2 had data directory/);
-  bound = hex(idBytes("true"));
+  bound = idBytes("true").toHex();
   assert.equal(identities.isOutdated("n2"), true);
   assert.match(admit("emptied")?.reason ?? "", /n2 is not on/);
   assert.equal(admit("true"), null);

@@ -1,7 +1,7 @@
 /** Links between correct nodes: messages arrive, and broken links are restored. */
 
 import assert from "node:assert/strict";
-import { type Connection, hex, limits, type Network } from "../../../src/base/mod.ts";
+import { type Connection, limits, type Network } from "../../../src/base/mod.ts";
 import { Links, type PeerMessage, PlainTransport } from "../../../src/consensus/peers/mod.ts";
 import { MemoryLog } from "../../support/memory_log.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
@@ -100,7 +100,7 @@ Deno.test("Links end when the membership no longer admits the peer, and say why 
   await n1.links.start();
   const n2 = await world.start("n2", ["n1"]);
   await world.clock.until(() => n1.events.length > 0 && n2.events.length > 0);
-  assert.equal(n1.links.directoryOf("n2"), hex(identity("n2").directory));
+  assert.equal(n1.links.directoryOf("n2"), identity("n2").directory.toHex());
   n1.links.review();
   await world.clock.advance(1_000);
   assert.deepEqual(n1.events, ["up n2"], "nothing has changed");

@@ -1,7 +1,7 @@
 /** Which forks of two logs are contradictions, and the formats of term starts. */
 
 import assert from "node:assert/strict";
-import { ByteWriter, decode, hex } from "../../../src/base/mod.ts";
+import { ByteWriter, decode } from "../../../src/base/mod.ts";
 import {
   canBothReachQuorum,
   findFork,
@@ -91,7 +91,7 @@ Deno.test("term starts have the bytes of version 4, in a snapshot and in a histo
   const bytes = writer.finish();
   const position = "0900000000000000" + "0200000000000000";
   assert.equal(
-    hex(bytes),
+    bytes.toHex(),
     `${position}ffff0100${position}${"b2".padEnd(48, "0")}010001006100000000`,
   );
   assert.deepEqual(decode(bytes, readSnapshotRef), { ok: true, value: ref });

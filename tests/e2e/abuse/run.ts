@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { openFilesOf, usageOf } from "../../../bench/usage.ts";
-import { ByteWriter, hex } from "../../../src/base/mod.ts";
+import { ByteWriter } from "../../../src/base/mod.ts";
 import { privateKeyPem } from "../../../src/model/keys/mod.ts";
 import { clusterId } from "../../../src/node/core/options.ts";
 import { nativeHash } from "../../../src/server/platform/mod.ts";
@@ -100,7 +100,7 @@ class Run {
     await stopped.stop();
     const nodes = this.#cluster.running;
     for (const { name, running } of nodes) this.#targets.set(name, running);
-    const cluster = hex(clusterId(nativeHash(), NAME));
+    const cluster = clusterId(nativeHash(), NAME).toHex();
     const common = { host: HOST, trustedKey: keyOf(stopped), cluster };
     return {
       clients: nodes.map(({ userPort: port }) => ({ host: HOST, port, isTls: true, token })),

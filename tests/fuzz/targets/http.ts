@@ -1,6 +1,6 @@
 /** Requests of HTTP clients, and their request targets. */
 
-import { bytesEqual, hex, latin1Bytes } from "../../../src/base/mod.ts";
+import { bytesEqual, latin1Bytes } from "../../../src/base/mod.ts";
 import { BodyMemoryBudget } from "../../../src/api/http/body_memory.ts";
 import { RequestReader } from "../../../src/api/http1/request_reader.ts";
 import type { RequestLimits } from "../../../src/api/http/limits.ts";
@@ -100,7 +100,7 @@ export const targets: Target = {
     const key = parseKeyRouteTarget(latin1Bytes(keyTarget(input)), PARAMETERS);
     expect(
       key.ok && bytesEqual(key.value.key, input),
-      () => `key ${hex(input)} is not decoded correctly`,
+      () => `key ${input.toHex()} is not decoded correctly`,
     );
     return judgeTarget(joined(latin1Bytes(KEY_ROUTE_PREFIX), input));
   },
@@ -120,7 +120,7 @@ function judgeTarget(target: Uint8Array): string {
   const { key, parameters } = parsed.value;
   expect(key.length <= target.length, () => `a key of ${key.length} bytes`);
   const again = parseKeyRouteTarget(latin1Bytes(keyTarget(key)), PARAMETERS);
-  expect(again.ok, () => `the target of key ${hex(key)} is refused`);
+  expect(again.ok, () => `the target of key ${key.toHex()} is refused`);
   if (again.ok) expectSame(again.value.key, key, "the key");
   return `${[...parameters.keys()]}`;
 }
@@ -162,7 +162,7 @@ function consume(reader: RequestReader, seen: Seen): string | undefined {
     const headers = HEADERS.map((name) => reader.header(name));
     expect(body.length <= LIMITS.bodyBytesMax, () => `a body of ${body.length} bytes`);
     seen.targets.push(reader.target.slice());
-    const said = [method, minorVersion, keepAlive, hex(reader.target), hex(body), ...headers];
+    const said = [method, minorVersion, keepAlive, reader.target.toHex(), body.toHex(), ...headers];
     seen.requests.push(JSON.stringify(said));
     reader.finish();
     reader.release();

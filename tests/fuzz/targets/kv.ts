@@ -1,6 +1,6 @@
 /** Commands, outcomes, snapshot data, and replies of the leader. */
 
-import { ByteWriter, hex, type Result, utf8 } from "../../../src/base/mod.ts";
+import { ByteWriter, type Result, utf8 } from "../../../src/base/mod.ts";
 import { V8_CONTENT_TYPE } from "../../../src/model/mod.ts";
 import {
   type Command,
@@ -199,7 +199,7 @@ export const replies: Target = {
     if (!decoded.ok) return decoded.error;
     const bytes = encodeReplies([decoded.value])[0] as Uint8Array;
     const again = decodeReply(bytes);
-    expect(again.ok, () => `the encoded bytes cannot be decoded: ${hex(bytes)}`);
+    expect(again.ok, () => `the encoded bytes cannot be decoded: ${bytes.toHex()}`);
     if (again.ok) expectSame(encodeReplies([again.value])[0] as Uint8Array, bytes, "written again");
     return replyKind(decoded.value);
   },

@@ -1,6 +1,6 @@
 /** Files that recovery reads: segments, snapshots and whole data directories. */
 
-import { hex, utf8 } from "../../../src/base/mod.ts";
+import { utf8 } from "../../../src/base/mod.ts";
 import { type RecoveredLog, writeSnapshotRef } from "../../../src/consensus/raft/mod.ts";
 import { FrameWriter } from "../../../src/storage/format/frame.ts";
 import { inspectDirectory } from "../../../src/storage/mod.ts";
@@ -199,7 +199,7 @@ function recoveredText({ hard, snapshot, entries }: RecoveredLog): string {
   const writer = new FrameWriter(hash).begin();
   writeSnapshotRef(writer, snapshot);
   const log = entries.map(({ index, term, kind, payload }) =>
-    `${index}@${term} ${kind} ${hex(payload)}`
+    `${index}@${term} ${kind} ${payload.toHex()}`
   );
-  return `${JSON.stringify(hard)} ${hex(writer.view())} ${log.join()}`;
+  return `${JSON.stringify(hard)} ${writer.view().toHex()} ${log.join()}`;
 }

@@ -3,7 +3,6 @@
  */
 
 import assert from "node:assert/strict";
-import { hex } from "../../../src/base/mod.ts";
 import {
   fingerprint,
   parseAuthorisedKeys,
@@ -32,7 +31,7 @@ Deno.test("parsePublicKey() and fingerprint() agree with ssh-keygen", () => {
 Deno.test("parsePublicKey() reads what publicKeyLine() writes", async () => {
   await fc.assert(fc.property(bytes32, word, (bytes, comment) => {
     const key = value(parsePublicKey(publicKeyLine({ bytes, comment })));
-    return hex(key.bytes) === hex(bytes) && key.comment === comment;
+    return key.bytes.toHex() === bytes.toHex() && key.comment === comment;
   }));
 });
 
@@ -107,7 +106,7 @@ Deno.test("parsePrivateKey() reads the files of ssh-keygen and openssl", () => {
   });
   assert.equal(line, read("plain.pub").trimEnd());
   const other = value(parsePrivateKey(read("openssl.pem")));
-  assert.equal(hex(ed25519.publicKey(privateKeyPem(other))), OPENSSL_PUBLIC);
+  assert.equal(ed25519.publicKey(privateKeyPem(other)).toHex(), OPENSSL_PUBLIC);
   assert.equal(privateKeyPem(other), read("openssl.pem"));
 });
 

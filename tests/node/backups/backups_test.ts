@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { checkBackup } from "../../../src/storage/backup/format/file.ts";
 import { parseBackupName } from "../../../src/storage/backup/format/name.ts";
-import { hex } from "../../../src/base/mod.ts";
 import { nativeHash } from "../../../src/server/platform/mod.ts";
 import type { LastBackup } from "../../../src/model/wire/mod.ts";
 import { BACKUPS, SimCluster, type SimClusterOptions } from "../../support/sim_cluster.ts";
@@ -51,14 +50,19 @@ async function agreed(cluster: SimCluster, after?: LastBackup): Promise<LastBack
 Deno.test("backups: none has the id of a term, with which its reader could pose as a member", async () => {
   const cluster = await started();
   const { by, path } = await agreed(cluster);
-  const scheduled = hex(cluster.disk(by).read(path, 1e6));
+  const scheduled = cluster.disk(by).read(path, 1e6).toHex();
   const requested = valueOf(cluster.node(by).backup());
   const ids = cluster.node(by).parts.raft.termStarts.map(({ id }) => id);
   assert.ok(ids.length > 0);
   for (
     const bytes of [
       scheduled,
-      (await cluster.wait(Array.fromAsync({ [Symbol.asyncIterator]: () => requested.frames }, hex)))
+      (await cluster.wait(
+        Array.fromAsync(
+          { [Symbol.asyncIterator]: () => requested.frames },
+          (frame) => frame.toHex(),
+        ),
+      ))
         .join(""),
     ]
   ) {

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { openStore, RECIPIENTS, StoreError } from "../../../src/storage/backup/mod.ts";
 import { parseBackupName } from "../../../src/storage/backup/format/name.ts";
-import { DiskError, hex } from "../../../src/base/mod.ts";
+import { DiskError } from "../../../src/base/mod.ts";
 import { ERASURE } from "../../../src/state/kv/mod.ts";
 import type { ContinuousBackupStatus } from "../../../src/model/wire/mod.ts";
 import { fakeAge, restoredState, verified } from "../../support/backup_place.ts";
@@ -85,7 +85,8 @@ Deno.test("continuous backup: no file has the id of a term", async () => {
   cluster.crash(await cluster.leader());
   const { termStarts } = cluster.node(await cluster.leader()).parts.raft;
   await caughtUp(cluster);
-  const saved = disk.list(CHANGES).map((name) => hex(disk.read(`${CHANGES}/${name}`, 1e6))).join();
+  const saved = disk.list(CHANGES).map((name) => disk.read(`${CHANGES}/${name}`, 1e6).toHex())
+    .join();
   assert.deepEqual([termStarts.length > 1, termStarts.filter(({ id }) => saved.includes(id))], [
     true,
     [],

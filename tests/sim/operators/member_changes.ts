@@ -10,7 +10,7 @@
  */
 
 import assert from "node:assert/strict";
-import { hex, locationText, type Result, sleep } from "../../../src/base/mod.ts";
+import { locationText, type Result, sleep } from "../../../src/base/mod.ts";
 import {
   entryOf,
   matchesRegistry,
@@ -52,7 +52,7 @@ type Joining = {
 const NAMES = ["n1", "n2", "n3", "n4", "n5", "n6", "n7"];
 const MEMBERS_MAX = 5;
 const POLL_MS = 100;
-const CLUSTER = hex(clusterId(nativeHash(), "sim"));
+const CLUSTER = clusterId(nativeHash(), "sim").toHex();
 
 export class MemberChanges {
   /** What the operator waits for; null at the end. */

@@ -1,6 +1,6 @@
 /** A simple model of the state machine: a plain map, whose whole state is compared as text. */
 
-import { bytesEqual, compareBytes, fromUtf8, hex, utf8 } from "../../../src/base/mod.ts";
+import { bytesEqual, compareBytes, fromUtf8, utf8 } from "../../../src/base/mod.ts";
 import type {
   Check,
   Command,
@@ -28,7 +28,7 @@ export class Model {
     if (request === undefined) return this.#execute(index, command);
     const text = JSON.stringify(command, (_, part) => {
       if (typeof part === "bigint") return `${part}`;
-      return part instanceof Uint8Array ? hex(part) : part;
+      return part instanceof Uint8Array ? part.toHex() : part;
     });
     const before = this.requests.get(request);
     if (before?.command === text) return { kind: "repeated", first: before.outcome };
@@ -73,14 +73,14 @@ export class Model {
       const gone = this.sorted().filter(({ key }) =>
         compareBytes(key, start) >= 0 && (end === null || compareBytes(key, end) < 0)
       );
-      for (const { key } of gone) this.items.delete(hex(key));
+      for (const { key } of gone) this.items.delete(key.toHex());
       return { kind: "deleted", count: gone.length };
     }
     if (step.kind === "put" || step.kind === "delete") {
       return { kind: "changed", existed: this.#mutate(revision, step) };
     }
     const { key } = step;
-    const item = this.items.get(hex(key))?.item ?? null;
+    const item = this.items.get(key.toHex())?.item ?? null;
     if (step.kind === "get") return { kind: "got", item };
     const lifetime = item?.expiresMs === undefined ? {} : { lifetime: { atMs: item.expiresMs } };
     const put = (value: Uint8Array, contentType: string) =>
@@ -109,7 +109,7 @@ export class Model {
 
   #holds(check: Check): boolean {
     if (check.kind === "value") {
-      const found = this.items.get(hex(check.key));
+      const found = this.items.get(check.key.toHex());
       return found !== undefined && bytesEqual(found.item.value, check.value);
     }
     const revision = this.#revisionOf(check);
@@ -117,7 +117,7 @@ export class Model {
   }
 
   #revisionOf(check: Check): number {
-    if (check.kind !== "record") return this.items.get(hex(check.key))?.item.revision ?? 0;
+    if (check.kind !== "record") return this.items.get(check.key.toHex())?.item.revision ?? 0;
     return this.records.get(`${check.of}/${check.name}`)?.revision ?? 0;
   }
 
@@ -131,10 +131,10 @@ export class Model {
     }
     if (mutation.kind === "expire") {
       const due = this.#due().slice(0, mutation.countMax);
-      for (const { key } of due) this.items.delete(hex(key));
+      for (const { key } of due) this.items.delete(key.toHex());
       return due.length > 0;
     }
-    const name = hex(mutation.key);
+    const name = mutation.key.toHex();
     const before = this.items.has(name);
     if (mutation.kind === "delete") this.items.delete(name);
     else {

@@ -9,7 +9,6 @@
 import {
   err,
   type Hash,
-  hex,
   limits,
   type Log,
   ok,
@@ -163,7 +162,7 @@ export class Authentication {
     // A name too long to store with an idempotency key is replaced there by its hash. The leading
     // comma keeps that apart from real names.
     const short = bytes.length > STORED_NAME_BYTES_MAX &&
-      { shortName: `,${hex(this.#options.hash.sha256(bytes))}` };
+      { shortName: `,${this.#options.hash.sha256(bytes).toHex()}` };
     const identified = ok({
       name: name.value,
       roles: [],

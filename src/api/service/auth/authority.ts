@@ -9,7 +9,6 @@ import {
   assert,
   err,
   type Hash,
-  hex,
   limits,
   type Log,
   ok,
@@ -339,7 +338,7 @@ export class AuthorityService {
   /** The hash of the first block in `pem`, in hexadecimal. */
   #sha256(pem: string): string {
     const blocks = parsePem(pem);
-    return hex(this.#parts.hash.sha256(blocks.ok && blocks.value[0]?.bytes || new Uint8Array()));
+    return this.#parts.hash.sha256(blocks.ok && blocks.value[0]?.bytes || new Uint8Array()).toHex();
   }
 
   get #parts(): AuthorityDependencies {

@@ -5,7 +5,6 @@ import {
   type CertificateRequest,
   type CertificateSigner,
   type Clock,
-  hex,
   ok,
   type Random,
   type Result,
@@ -95,7 +94,7 @@ function nameOf(id: string): string {
 
 /** A random serial number. Its first bits are 01, so it is positive and has no leading zero. */
 function newSerial({ random }: SigningPorts): string {
-  return hex(random.bytes(SERIAL_BYTES).map((byte, at) => at === 0 ? 0x40 | byte >> 2 : byte));
+  return random.bytes(SERIAL_BYTES).map((byte, at) => at === 0 ? 0x40 | byte >> 2 : byte).toHex();
 }
 
 function wholeSeconds(ms: number): number {

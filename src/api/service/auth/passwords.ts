@@ -7,7 +7,6 @@ import {
   type Clock,
   err,
   type Hash,
-  hex,
   limits,
   NO_ACCOUNT,
   ok,
@@ -108,7 +107,7 @@ export class Passwords {
     // The error is chosen now, because the node may catch up while it hashes.
     const mismatch = deny(replica, WRONG_PASSWORD);
     if (!check?.isUser) return err(mismatch);
-    const digest = hex(hash.sha256(utf8(hex(check.salt) + password)));
+    const digest = hash.sha256(utf8(check.salt.toHex() + password)).toHex();
     const known = this.#known.get(check);
     if (known?.digest === digest) return ok(known.token);
     const token = await this.#tokenOf(password, check, turn);

@@ -16,7 +16,7 @@ import {
   type RuleWithLocation,
   UPGRADE_RULE,
 } from "../../../model/access/mod.ts";
-import { err, type Hash, hex, limits, type Log, ok, type Result, utf8 } from "../../../base/mod.ts";
+import { err, type Hash, limits, type Log, ok, type Result, utf8 } from "../../../base/mod.ts";
 import type { Revision } from "../../../state/kv/mod.ts";
 import type {
   CredentialVerdict,
@@ -87,8 +87,8 @@ export class Policies {
       const keys = access.readable(caller, action);
       if (!keys.ok) return keys;
       const ranges = keys.value.ranges().map(({ start, end }) => ({
-        start: hex(start),
-        end: end && hex(end),
+        start: start.toHex(),
+        end: end && end.toHex(),
       }));
       all = { ...all, [action]: ranges };
     }

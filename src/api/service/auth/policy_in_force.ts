@@ -24,7 +24,6 @@ import {
   err,
   fromUtf8,
   type Hash,
-  hex,
   type Log,
   ok,
   type RefreshFiles,
@@ -302,7 +301,7 @@ export class PolicyInForce {
 
 /** The record that stores a rule. It is named by the rule's hash, as record names are short. */
 export function ruleRecord(hash: Hash, rule: Rule): RuleRecord {
-  return { name: hex(hash.sha256(utf8(ruleText(rule)))), rule };
+  return { name: hash.sha256(utf8(ruleText(rule))).toHex(), rule };
 }
 
 function textsOf(rules: readonly RuleWithLocation[]): string[] {

@@ -19,7 +19,6 @@ import {
   decode,
   DecodeError,
   type Hash,
-  hex,
   limits,
   type Random,
   type Result,
@@ -61,7 +60,7 @@ export const TOKENS = new RecordTable<{ readonly name: string; readonly check: T
 });
 
 export function newTokenId(random: Random): string {
-  return hex(random.bytes(ID_BYTES));
+  return random.bytes(ID_BYTES).toHex();
 }
 
 export function newTokenText(id: string, random: Random): Secret {
@@ -92,7 +91,7 @@ export function tokenIdOf(text: string): string | null {
 
 /** The id within a token's text, or one derived from its hash if an operator chose the text. */
 export function parseOrDeriveTokenId(text: string, hash: Hash): string {
-  return tokenIdOf(text) ?? hex(hash.sha256(utf8(text)).slice(0, ID_BYTES));
+  return tokenIdOf(text) ?? hash.sha256(utf8(text)).slice(0, ID_BYTES).toHex();
 }
 
 export function saltedHash(

@@ -9,7 +9,7 @@ import {
   pathInStore,
   storedName,
 } from "../../../storage/backup/mod.ts";
-import { bytesText, hex, limits, printableText, unlessAborted, utf8 } from "../../../base/mod.ts";
+import { bytesText, limits, printableText, unlessAborted, utf8 } from "../../../base/mod.ts";
 import { type ImportedUsers, importUsers } from "../../../api/service/mod.ts";
 import type { Context } from "../context.ts";
 import {
@@ -98,7 +98,7 @@ async function save(context: BackupContext, etcd: EtcdClient, place: Destination
   const data = await reader.open();
   const { revision, timeMs: atMs } = data;
   counter.itemsTotal = data.size;
-  const id = hex(hash.sha256(utf8(data.source)));
+  const id = hash.sha256(utf8(data.source)).toHex();
   const name = place.name ||
     storedName(backupName({ cluster: "etcd", id, revision, atMs }), place.encryption);
   const foreign = await unlessAborted(readEtcdUsers(etcd), place.signal);

@@ -6,7 +6,7 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import { CommandError, hex, printableText, usageError, utf8 } from "../../../base/mod.ts";
+import { CommandError, printableText, usageError, utf8 } from "../../../base/mod.ts";
 import {
   ClearTextRule,
   type Fetch,
@@ -136,7 +136,7 @@ async function logIn(
 ): Promise<{ readonly profile: Profile; readonly isNew: boolean }> {
   const { profiles, invitation } = attempt;
   const { hash, random } = context.ports;
-  const secretHash = hex(hash.sha256(utf8(invitation.secret)));
+  const secretHash = hash.sha256(utf8(invitation.secret)).toHex();
   const nonceFile = `login-${secretHash.slice(0, 16)}`;
   const stored = profiles.names().map((name) => profiles.read(name))
     .flatMap((read) => read.ok ? [read.value] : []);
@@ -145,7 +145,7 @@ async function logIn(
   if (profile === undefined) {
     const name = profileName(attempt, stored);
     const earlier = profiles.readFile(nonceFile) ?? "";
-    const nonce = NONCE.test(earlier) ? earlier : hex(random.bytes(NONCE_BYTES));
+    const nonce = NONCE.test(earlier) ? earlier : random.bytes(NONCE_BYTES).toHex();
     await profiles.writeFile(nonceFile, nonce);
     const token = await redeem(attempt, { nonce, nonceFile });
     const { clusterName: cluster, name: user, origin, endpoints, authority, isExternal } =

@@ -5,7 +5,7 @@
  */
 
 import type { CommandUnknownOpts } from "@commander-js/extra-typings";
-import { hex, usageError, utf8 } from "../../../base/mod.ts";
+import { usageError, utf8 } from "../../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { withAbsolutePaths } from "../io/connection_flags.ts";
 import { Profiles } from "./profiles.ts";
@@ -150,7 +150,7 @@ function impliedProfile(context: Context, given: InheritedFlags): string | undef
 function hashOf({ env, emptyVariables, ports }: Context, group: Group): string {
   const values = Object.values(group)
     .map((name) => emptyVariables?.includes(name) ? "" : env[name] ?? null);
-  return hex(ports.hash.sha256(utf8(JSON.stringify(values))));
+  return ports.hash.sha256(utf8(JSON.stringify(values))).toHex();
 }
 
 function parse(text: string): Handed {

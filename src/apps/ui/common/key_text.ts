@@ -3,7 +3,6 @@
 import {
   escapedValuePreview,
   fromUtf8,
-  hex,
   latin1Text,
   parseQuotedKey,
   utf8,
@@ -94,7 +93,7 @@ function integerAt(key: Uint8Array, at: number): Part {
   const isLong = code === LONG_NEGATIVE || code === LONG_POSITIVE;
   const start = at + (isLong ? 2 : 1);
   const end = start + (isLong ? (key[at + 1] ?? 0) ^ mask : Math.abs(code - ZERO));
-  const size = BigInt(`0x0${hex(key.subarray(start, end).map((byte) => byte ^ mask))}`);
+  const size = BigInt(`0x0${key.subarray(start, end).map((byte) => byte ^ mask).toHex()}`);
   return [`${code < ZERO ? -size : size}n`, end];
 }
 

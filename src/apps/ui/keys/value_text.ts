@@ -1,6 +1,6 @@
 /** Values as text, as indented JSON and as hexadecimal digits, and the way back for the editor. */
 
-import { escapeForTerminal, fromUtf8, hex, jsonFault, utf8 } from "../../../base/mod.ts";
+import { escapeForTerminal, fromUtf8, jsonFault, utf8 } from "../../../base/mod.ts";
 
 /** Longer values are not indented and not edited, which would keep the browser busy. */
 export const EDITABLE_VALUE_BYTES_MAX = 128 * 1_024;
@@ -48,7 +48,7 @@ export function hexDump(bytes: Uint8Array, place: { offset: number; columns: num
 }
 
 export function hexText(bytes: Uint8Array): string {
-  return hex(bytes).replace(/..(?!$)/g, "$& ");
+  return bytes.toHex().replace(/..(?!$)/g, "$& ");
 }
 
 /** Parses pairs of hexadecimal digits with optional spaces. Returns null for other text. */

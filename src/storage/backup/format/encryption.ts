@@ -7,7 +7,6 @@
 import {
   err,
   type Hash,
-  hex,
   latin1Text,
   ok,
   printableText,
@@ -53,7 +52,7 @@ export async function recipientsProblem({ age, recipients }: Encryption): Promis
 /** Eight digits that stand for a set of public keys, or undefined if there is none. */
 export function keysIdOf(encryption: Encryption | undefined, hash: Hash): string | undefined {
   const keys = encryption?.recipients.toSorted().join();
-  return keys ? hex(hash.sha256(utf8(keys)).subarray(0, 4)) : undefined;
+  return keys ? hash.sha256(utf8(keys)).subarray(0, 4).toHex() : undefined;
 }
 
 /** The name under which a new file is stored. */

@@ -7,7 +7,6 @@ import {
   concat,
   EMPTY,
   type Hash,
-  hex,
   type Timer,
   unlessAborted,
 } from "../../../base/mod.ts";
@@ -191,7 +190,9 @@ export class S3Client {
       headers: {
         ...headers,
         ...md5 && { "Content-MD5": md5.toBase64() },
-        "X-Amz-Content-Sha256": isUnsigned ? "UNSIGNED-PAYLOAD" : hex(hash.sha256(body ?? EMPTY)),
+        "X-Amz-Content-Sha256": isUnsigned
+          ? "UNSIGNED-PAYLOAD"
+          : hash.sha256(body ?? EMPTY).toHex(),
       },
       accessKeyId,
       secretAccessKey: secretAccessKey.reveal(),

@@ -1,7 +1,7 @@
 /** Invitations for users, and the rules that come and go with a token. */
 
 import assert from "node:assert/strict";
-import { hex, limits, utf8 } from "../../../../src/base/mod.ts";
+import { limits, utf8 } from "../../../../src/base/mod.ts";
 import { correctTimeCommand } from "../../../../src/state/kv/mod.ts";
 import { nativeHash } from "../../../../src/server/platform/mod.ts";
 import {
@@ -64,8 +64,8 @@ function stamp({ origin, state }: FakeReplica) {
 Deno.test("an invitation gives one token: again for the same nonce, and none for another", async () => {
   const { invite, logins, callerOf, replica, log } = await setUp();
   const login = await invite("ann");
-  const stored = hex(replica.state.record("login", "ann")?.body as Uint8Array);
-  assert.ok(!stored.includes(hex(utf8(login.secret))));
+  const stored = (replica.state.record("login", "ann")?.body as Uint8Array).toHex();
+  assert.ok(!stored.includes(utf8(login.secret).toHex()));
   const [first, second, repeated] = await Promise.all(
     [MINE, THEIRS, MINE].map((nonce) => logins.redeem({ ...login, nonce })),
   );

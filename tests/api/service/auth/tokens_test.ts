@@ -1,7 +1,7 @@
 /** Creating, storing and revoking tokens, and authentication with them. */
 
 import assert from "node:assert/strict";
-import { hex, utf8 } from "../../../../src/base/mod.ts";
+import { utf8 } from "../../../../src/base/mod.ts";
 import type { ClusterStatus } from "../../../../src/node/mod.ts";
 import { nativeHash } from "../../../../src/server/platform/mod.ts";
 import {
@@ -44,9 +44,9 @@ Deno.test("Tokens.create() stores no part of the secret, and logs the author", a
   const text = created.token.reveal();
   const secret = text.slice(-43);
   const [record] = replica.state.records("token");
-  const stored = hex(record?.body as Uint8Array);
+  const stored = (record?.body as Uint8Array).toHex();
   for (const form of [utf8(secret), Uint8Array.fromBase64(secret, { alphabet: "base64url" })]) {
-    assert.ok(!stored.includes(hex(form)));
+    assert.ok(!stored.includes(form.toHex()));
   }
   assert.ok(!JSON.stringify([log.lines, created]).includes(secret));
   assert.deepEqual(log.of("token created")[0]?.fields, {

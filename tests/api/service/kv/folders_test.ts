@@ -1,15 +1,7 @@
 /** Lists with a delimiter: their entries, what they reveal, and what they cost. */
 
 import assert from "node:assert/strict";
-import {
-  compareBytes,
-  EMPTY,
-  hex,
-  latin1Text,
-  limits,
-  ok,
-  utf8,
-} from "../../../../src/base/mod.ts";
+import { compareBytes, EMPTY, latin1Text, limits, ok, utf8 } from "../../../../src/base/mod.ts";
 import type { KeyRange } from "../../../../src/state/kv/mod.ts";
 import { nobody, Service } from "../../../../src/api/service/mod.ts";
 import { ALL_KEYS, openAccess } from "../../../../src/api/service/access.ts";
@@ -44,7 +36,7 @@ function setUp(visible: readonly KeyRange[] = [ALL_KEYS]) {
 /** Sorted ranges that do not overlap. */
 const visibleRanges = fc.oneof(
   fc.constant([ALL_KEYS]),
-  fc.uniqueArray(fewBytes(0, 4), { selector: (key) => hex(key), maxLength: 9 }).map((bounds) =>
+  fc.uniqueArray(fewBytes(0, 4), { selector: (key) => key.toHex(), maxLength: 9 }).map((bounds) =>
     bounds.sort(compareBytes).flatMap((start, at): KeyRange[] =>
       at % 2 === 0 ? [{ start, end: bounds[at + 1] ?? null }] : []
     )

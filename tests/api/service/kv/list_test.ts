@@ -1,7 +1,7 @@
 /** Pages of a list: their content, and that together they have every item once. */
 
 import assert from "node:assert/strict";
-import { compareBytes, EMPTY, hex, limits, ok, utf8 } from "../../../../src/base/mod.ts";
+import { compareBytes, EMPTY, limits, ok, utf8 } from "../../../../src/base/mod.ts";
 import {
   type Access,
   type ListRequest,
@@ -38,7 +38,7 @@ async function pages(service: Service, request: Partial<ListRequest>): Promise<s
   while (true) {
     const page = await service.list(nobody, { ...ALL, ...request, after }, STALE);
     assert.ok(page.ok);
-    all.push(page.value.items.map(({ key }) => hex(key)));
+    all.push(page.value.items.map(({ key }) => key.toHex()));
     if (page.value.next === null) return all;
     after = page.value.next;
   }
@@ -59,14 +59,14 @@ Deno.test("Service.list() returns each item in the range once and in order, for 
   await fc.assert(fc.property(fc.array(bytes(1)), asked, async (keys, request) => {
     const { service } = setUp(keys);
     const { prefix, start, end, after, reverse, limit } = request;
-    const distinct = [...new Map(keys.map((key) => [hex(key), key])).values()];
+    const distinct = [...new Map(keys.map((key) => [key.toHex(), key])).values()];
     const wanted = distinct.sort(compareBytes).filter((key) =>
-      hex(key).startsWith(hex(prefix)) &&
+      key.toHex().startsWith(prefix.toHex()) &&
       (start === undefined || compareBytes(key, start) >= 0) &&
       (end === undefined || compareBytes(key, end) < 0) &&
       (after === undefined ||
         (reverse ? compareBytes(key, after) < 0 : compareBytes(key, after) > 0))
-    ).map(hex);
+    ).map((bytes) => bytes.toHex());
     if (reverse) wanted.reverse();
     const listed = await pages(service, request);
     assert.deepEqual(listed.flat(), wanted);

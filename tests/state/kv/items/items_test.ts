@@ -1,7 +1,7 @@
 /** The table of items: lookup, order, valid views after changes, and bounded memory. */
 
 import assert from "node:assert/strict";
-import { compareBytes, EMPTY, type Hash, hex, utf8 } from "../../../../src/base/mod.ts";
+import { compareBytes, EMPTY, type Hash, utf8 } from "../../../../src/base/mod.ts";
 import { Items } from "../../../../src/state/kv/items/items.ts";
 import { KeyIndex } from "../../../../src/state/kv/items/key_index.ts";
 import {
@@ -50,10 +50,10 @@ class World {
 
   step({ key, length, act }: Step, number: number): void {
     const slot = this.items.find(key);
-    assert.equal(slot !== NO_SLOT, this.expected.has(hex(key)));
+    assert.equal(slot !== NO_SLOT, this.expected.has(key.toHex()));
     if (act === "delete") {
       if (slot !== NO_SLOT) this.items.delete(slot, key);
-      this.expected.delete(hex(key));
+      this.expected.delete(key.toHex());
       return;
     }
     const value = placeOf(number);
@@ -63,7 +63,7 @@ class World {
       this.items.setValue(slot, value);
       this.items.setContentType(slot, key, type);
     }
-    this.expected.set(hex(key), { key, value, type });
+    this.expected.set(key.toHex(), { key, value, type });
   }
 
   check(): void {
@@ -87,8 +87,8 @@ class World {
     }
     for (const file of [1, 2, 3]) {
       const wanted = inOrder.filter(({ value }) => value.file === file)
-        .sort((a, b) => a.value.offset - b.value.offset).map(({ key }) => hex(key));
-      const found = [...items.inFile(file)].flatMap((one) => one ? [hex(one.key)] : []);
+        .sort((a, b) => a.value.offset - b.value.offset).map(({ key }) => key.toHex());
+      const found = [...items.inFile(file)].flatMap((one) => one ? [one.key.toHex()] : []);
       assert.deepEqual(found, wanted);
     }
   }

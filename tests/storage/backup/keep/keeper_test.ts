@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { DirectoryStore } from "../../../../src/storage/backup/stores/directory_store.ts";
 import { type BackupStore, ScheduledBackupManager } from "../../../../src/storage/backup/mod.ts";
 import { backupName, changeFileName } from "../../../../src/storage/backup/format/name.ts";
-import { concat, hex } from "../../../../src/base/mod.ts";
+import { concat } from "../../../../src/base/mod.ts";
 import { storedRegistry } from "../../../../src/consensus/members/mod.ts";
 import { clusterId } from "../../../../src/node/core/options.ts";
 import { nativeHash, systemClock } from "../../../../src/server/platform/mod.ts";
@@ -27,7 +27,7 @@ async function clusterOf(seed: number): Promise<{ origin: string; bytes: Uint8Ar
   const backup = cluster.node("n1").backup();
   assert.ok(backup.ok);
   // Programs for 0.1.0 compare this id with one that they have stored.
-  assert.equal(backup.value.clusterId, hex(clusterId(nativeHash(), "sim")));
+  assert.equal(backup.value.clusterId, clusterId(nativeHash(), "sim").toHex());
   const chunks = { [Symbol.asyncIterator]: () => backup.value.frames };
   const frames = await cluster.wait(Array.fromAsync(chunks, (frame) => frame.slice()));
   return { origin: backup.value.origin, bytes: concat(frames) };
@@ -52,7 +52,7 @@ function place(store?: BackupStore) {
     cluster: "sim",
     origin: () => own.origin,
     backupId: () => own.origin,
-    originIn: ({ head, records }) => storedRegistry(records, hex(head.cluster))?.origin,
+    originIn: ({ head, records }) => storedRegistry(records, head.cluster.toHex())?.origin,
     pause: () => Promise.resolve(),
   });
   const add = (id: string, daysAgo: number, bytes: Uint8Array, suffix = "") => {

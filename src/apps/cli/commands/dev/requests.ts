@@ -3,7 +3,7 @@
  * only those who may change the data can send requests, and no further port is needed.
  */
 
-import { CommandError, hex, sleep, type Timer } from "../../../../base/mod.ts";
+import { CommandError, sleep, type Timer } from "../../../../base/mod.ts";
 import { readTextFile, writeTextFile } from "../../../../server/host/mod.ts";
 import type { Context } from "../../context.ts";
 import { describeError } from "../../../common/mod.ts";
@@ -26,7 +26,7 @@ export async function sendDevRequest(
   request: DevRequest,
 ): Promise<string> {
   const { disk, clock, random } = context.ports;
-  const path = `${folderOf(data)}/${hex(random.bytes(8))}`;
+  const path = `${folderOf(data)}/${random.bytes(8).toHex()}`;
   assertRunning(context, data);
   await writeTextFile(context, path + REQUEST, JSON.stringify(request));
   while (true) {
