@@ -5,7 +5,8 @@ import { openStore } from "../../src/storage/backup/mod.ts";
 import { nativeDisk, nativeHash, systemClock } from "../../src/server/platform/mod.ts";
 import { content, MIB, summary } from "../storage/backup/places.ts";
 import { program, testWith } from "../support/needs.ts";
-import { ObjectStore } from "../support/object_store.ts";
+import { failure, ObjectStore } from "../support/object_store.ts";
+import { freePort } from "../support/ports.ts";
 import { until } from "../support/wait.ts";
 import { type Cluster, clusterTest } from "./support/cluster.ts";
 import { bytesOf, put, textOf } from "./support/kv.ts";
@@ -61,6 +62,54 @@ clusterTest("MinIO with Object Lock takes small and large backups, by a profile 
     2,
     0,
   ]);
+});
+
+clusterTest("rclone serve s3 takes small and large backups", {
+  nodes: 1,
+  needs: [program("rclone (conda-forge)", "rclone", "version")],
+}, async ({ cluster }) => {
+  const [root, address] = [`${cluster.directory}/served`, `127.0.0.1:${freePort()}`];
+  Deno.mkdirSync(`${root}/shop`, { recursive: true });
+  const rclone = new RunningProcess("rclone", {
+    args: ["serve", "s3", "--addr", address, "--auth-key", "keva-test,a-secret", root],
+    env: { HOME: cluster.directory },
+  });
+  try {
+    await Promise.all([cluster.start(), until("rclone", () => rclone.text.includes(address))]);
+    const variables = {
+      AWS_ENDPOINT_URL: `http://${address}`,
+      AWS_ACCESS_KEY_ID: "keva-test",
+      AWS_SECRET_ACCESS_KEY: "a-secret",
+    };
+    const keva = (line: string) => printed(cluster.binary, command(cluster, line, variables));
+    assert.match(await keva("backup s3://shop/a"), /\(0 items/);
+    await fill(cluster);
+    assert.match(await keva("backup s3://shop/a"), /\(7 items/);
+    assert.match(await keva("backup verify s3://shop/a"), /files: 2 full/);
+    assert.match(await keva("restore s3://shop/a -i n1 -w new"), /Restored 7 items/);
+  } finally {
+    await rclone.kill();
+  }
+});
+
+clusterTest("an archived backup with a name of its own may hold revocations, and stops a restore", {
+  nodes: 1,
+}, async ({ cluster }) => {
+  await cluster.start();
+  const objects = new ObjectStore("shop");
+  await using server = Deno.serve(
+    LOCAL,
+    async (request) => await objects.fault(request) ?? await objects.serve(request),
+  );
+  const variables = objects.variables(`http://127.0.0.1:${server.addr.port}/`);
+  const keva = (line: string) => printed(cluster.binary, command(cluster, line, variables));
+  for (const name of ["first", "later"]) await keva(`backup s3://shop/${name}.snap`);
+  objects.fault = ({ url }) =>
+    url.endsWith("later.snap") ? failure(403, "InvalidObjectState") : undefined;
+  await assert.rejects(keva("backup verify s3://shop/later.snap"), /later\.snap is archived/);
+  const restore = "restore s3://shop/first.snap -i n1 -w new";
+  await assert.rejects(keva(restore), /must stay revoked, but s3:.*later\.snap is archived/);
+  assert.match(await keva(`${restore} --revive-revoked`), /Restored 0 items/);
 });
 
 testWith("MinIO by virtual hosts: a discarded file is gone, or named", [MINIO], async () => {

@@ -128,7 +128,9 @@ export class ObjectStore {
       objects.set(upload.key, concat(parts));
     }
     this.uploads.delete(uploadId);
-    return method === "POST" ? xml("<CompleteMultipartUploadResult/>") : new Response(null);
+    return method === "POST"
+      ? xml("<CompleteMultipartUploadResult><ETag>1</ETag></CompleteMultipartUploadResult>")
+      : new Response(null);
   }
 
   #list(objects: ReadonlyMap<string, Uint8Array>, query: URLSearchParams): Response {

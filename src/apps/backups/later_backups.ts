@@ -158,7 +158,7 @@ async function clustersOfUnnamed(
   const all: ClusterFiles["full"][number][] = [];
   for (const file of files) {
     const end = await readBackupTrailer(store.read(file), hash);
-    if (!end.ok || end.value.mayBePipe) continue;
+    if (end.ok ? end.value.mayBePipe : !end.error.isArchived) continue;
     const source = unpack({ path: pathInStore(store, file), chunks: store.read(file) });
     const read = await readBackup(source, ({ head }) => Promise.resolve(ok(head)), hash);
     // Any other unreadable file may be a later backup of this cluster, so it stops the restore.

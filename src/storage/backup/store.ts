@@ -106,6 +106,11 @@ export class OtherKeyError extends StoreError {
   override readonly name = "OtherKeyError";
 }
 
+/** A file in a storage class such as Glacier, which is listed, but cannot be read. */
+export class ArchivedFileError extends StoreError {
+  override readonly name = "ArchivedFileError";
+}
+
 export class StoreFullError extends StoreError {
   override readonly name = "StoreFullError";
 }

@@ -125,7 +125,7 @@ async function verifyPlace(
   throw new CommandError([...faults.slice(0, FAULTS_SHOWN_MAX), ...more].join("\n"));
 }
 
-function resultLines(context: Context, { chains, isByChecksum }: Verification): string[] {
+function resultLines(context: Context, { chains, archived, isByChecksum }: Verification): string[] {
   const time = (atMs: number) => timeText(atMs, context.timeZone()).replace(".000", "");
   return [
     ...chains.map(({ base, last, atMs }) =>
@@ -135,6 +135,9 @@ function resultLines(context: Context, { chains, isByChecksum }: Verification): 
           time(base.atMs)
         } to ${time(atMs)}.`
     ),
+    ...archived.length > 0
+      ? [`Archived files were not checked: ${archived.length}, such as ${archived[0]}.`]
+      : [],
     ...isByChecksum ? [`Encrypted files were compared with their checksums. ${BY_CHECKSUM}`] : [],
   ];
 }

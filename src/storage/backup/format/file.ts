@@ -25,6 +25,7 @@ import {
   type StorageError,
 } from "../../mod.ts";
 import {
+  ArchivedFileError,
   type BackupStore,
   DamagedFileError,
   LeftoverError,
@@ -62,6 +63,7 @@ export type BackupFault = {
   readonly left?: string;
   readonly isStoreFull?: true;
   readonly isOtherKey?: true;
+  readonly isArchived?: true;
   readonly isPlaceGone?: true;
 };
 
@@ -186,6 +188,7 @@ export async function catchStoreErrors<T>(
       ...error instanceof DamagedFileError && { damage: error.damage },
       ...error instanceof StoreFullError && { isStoreFull: true },
       ...error instanceof OtherKeyError && { isOtherKey: true },
+      ...error instanceof ArchivedFileError && { isArchived: true },
       ...error.isPlaceGone && { isPlaceGone: true },
     };
     return err(error instanceof LeftoverError ? { ...fault, left: error.left } : fault);

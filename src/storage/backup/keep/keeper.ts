@@ -165,7 +165,7 @@ export class ScheduledBackupManager {
     return name?.cluster === sanitiseClusterName(cluster) && backupId().startsWith(name.id);
   }
 
-  /** The newest backup of this cluster that can be restored. */
+  /** The newest backup of this cluster that can be restored now. */
   async newest(): Promise<Result<StoredBackup | undefined, string>> {
     const { store } = this.#options.plan;
     const names = await this.#namesakes();
@@ -173,9 +173,9 @@ export class ScheduledBackupManager {
     // A name has the revision before the time, so sorting names sorts the backups by age.
     for (const file of names.value.filter((one) => this.hasOwnName(one)).sort().reverse()) {
       const valid = await this.#isValid(file, names.value);
-      if (!valid.ok) return valid;
+      if (!valid.ok && !valid.error.isArchived) return err(valid.error.reason);
+      if (!valid.ok || !valid.value) continue;
       const { atMs, revision } = parseBackupName(file) as BackupName;
-      if (!valid.value) continue;
       // The maker of this file may have renamed it, but not synced the directory yet.
       const synced = await tryStore(async () => await store.syncNames?.());
       return synced.ok ? ok({ atMs, revision, path: pathInStore(store, file) }) : synced;
@@ -209,10 +209,7 @@ export class ScheduledBackupManager {
     const names = await this.#namesakes();
     if (!names.ok) return names;
     const own = this.#ownAmong(names.value);
-    const isValid = async (name: string) =>
-      pathInStore(store, name) === justSaved?.path
-        ? ok(true)
-        : await this.#isValid(name, names.value);
+    const isValid = this.#judgeOf(names.value, justSaved);
     const rules = { ...given, keep, nowMs, isValid, isContinuous };
     const changes = await this.#changes.all((file) => endsExpiredChanges(file, rules));
     if (!changes.ok) return changes;
@@ -229,6 +226,27 @@ export class ScheduledBackupManager {
     });
     const done = removed.ok ? await this.#changes.remove(expired.value.changes) : removed;
     return done.ok ? ok(all.length + expired.value.changes.length) : done;
+  }
+
+  /**
+   * Tells retention which backups are sound. An archived one cannot be read again, so it keeps its
+   * last verdict while a later backup is sound. Otherwise it is an error, and nothing is deleted.
+   */
+  #judgeOf(
+    listed: readonly string[],
+    justSaved: StoredBackup | undefined,
+  ): RetentionOptions["isValid"] {
+    let newest: Result<StoredBackup | undefined, string> | undefined = justSaved && ok(justSaved);
+    return async (name) => {
+      if (pathInStore(this.#options.plan.store, name) === justSaved?.path) return ok(true);
+      const valid = await this.#isValid(name, listed);
+      if (valid.ok) return valid;
+      if (!valid.error.isArchived) return err(valid.error.reason);
+      newest ??= await this.newest();
+      if (!newest.ok) return newest;
+      const isFollowed = newest.value !== undefined && fileNameOf(newest.value.path) > name;
+      return isFollowed ? ok(!this.#damaged.has(name)) : err(valid.error.reason);
+    };
   }
 
   /** The files of all clusters with the name of this one. */
@@ -258,7 +276,7 @@ export class ScheduledBackupManager {
   }
 
   /** Whether a backup is intact and this cluster's. It is read each time, to notice new damage. */
-  async #isValid(name: string, listed: readonly string[]): Promise<Result<boolean, string>> {
+  async #isValid(name: string, listed: readonly string[]): Promise<Result<boolean, BackupFault>> {
     const { plan: { store, age }, hash, origin, originIn, pause } = this.#options;
     if (isEncryptedName(name)) {
       if (age === undefined || !listed.includes(name + CHECKSUM_SUFFIX)) return ok(false);
@@ -272,10 +290,10 @@ export class ScheduledBackupManager {
   }
 
   /** Logs damage, and returns any other fault as an error. */
-  #noteDamage(name: string, { reason, isDamaged }: BackupFault): Result<false, string> {
-    if (!isDamaged) return err(reason);
+  #noteDamage(name: string, fault: BackupFault): Result<false, BackupFault> {
+    if (!fault.isDamaged) return err(fault);
     if (this.hasOwnName(name)) this.#damaged.add(name);
-    this.#options.log.warn("damaged backup found", { reason });
+    this.#options.log.warn("damaged backup found", { reason: fault.reason });
     return ok(false);
   }
 

@@ -3,6 +3,7 @@
  * month.
  *
  * - A backup is deleted only if another of its day or month is kept, and was just found sound.
+ *   An archived one counts as sound while a later one is.
  * - The newest one that can be restored is kept for ever.
  * - Change files are kept for the first period, back to the sound backup that they continue.
  */

@@ -82,15 +82,16 @@ export async function replayTo(
   const bases = full.filter(({ revision, atMs }) =>
     typeof wanted === "number" ? revision <= wanted : atMs <= wanted.timeMs
   ).reverse();
-  // While the keys are changed, backups for the old and for the new ones can alternate.
-  let otherKey: string | undefined;
+  // While the keys are changed, backups for the old and for the new ones can alternate. And
+  // an earlier backup may have been brought back from an archive.
+  let unread: string | undefined;
   const failed = (reason: string) =>
-    err(otherKey === undefined ? reason : `${otherKey}\nfrom an earlier backup, ${reason}`);
+    err(unread === undefined ? reason : `${unread}\nfrom an earlier backup, ${reason}`);
   for (const [at, base] of bases.entries()) {
     const loaded = await Replay.begin(base, options);
     if (!loaded.ok) {
-      const { reason, damage, isDamaged, isOtherKey } = loaded.error;
-      if (isOtherKey) otherKey ??= reason;
+      const { reason, damage, isDamaged, isOtherKey, isArchived } = loaded.error;
+      if (isOtherKey || isArchived) unread ??= reason;
       else if (isDamaged && at < bases.length - 1) {
         onSkipped?.(damage === undefined ? reason : `${damage}; trying the one before`);
       } else return failed(reason);
@@ -104,7 +105,7 @@ export async function replayTo(
     }
     replay.close();
   }
-  if (otherKey !== undefined) return err(otherKey);
+  if (unread !== undefined) return err(unread);
   const { revision, atMs } = full.reduce((one, other) => other.atMs < one.atMs ? other : one);
   const first =
     `the oldest full backup, which is of revision ${revision} (made in the second after ${

@@ -40,6 +40,8 @@ export type Verification = {
   readonly faults: readonly string[];
   /** The encrypted files that were not checked, because they have no checksum file. */
   readonly unchecked: readonly string[];
+  /** The archived files that a later, sound backup makes up for. Any other one is a fault. */
+  readonly archived: readonly string[];
   /** Whether some files were only compared with their checksums. */
   readonly isByChecksum: boolean;
 };
@@ -62,10 +64,15 @@ export async function verifyCluster(options: VerifyOptions): Promise<Verificatio
   return isOutdated ? await new Verifier({ ...options, files }).run() : found;
 }
 
+function isBefore(file: File, { revision }: FullFile): boolean {
+  return ("first" in file ? file.last : file.revision) <= revision;
+}
+
 class Verifier {
   readonly #options: VerifyOptions;
   readonly #faults: string[] = [];
   readonly #unchecked: string[] = [];
+  readonly #archived: string[] = [];
   /** Whether each file that has been read is sound. */
   readonly #verdicts = new Map<File, boolean>();
 
@@ -98,7 +105,7 @@ class Verifier {
       faults.push(`the changes after revision ${reached} continue no sound full backup`);
     }
     const isByChecksum = [...full, ...changes].some(this.#isOpaque);
-    return { chains, faults, unchecked: this.#unchecked, isByChecksum };
+    return { chains, faults, unchecked: this.#unchecked, archived: this.#archived, isByChecksum };
   }
 
   /** Replays all chains of these files, and returns the faults. */
@@ -131,17 +138,20 @@ class Verifier {
   ): Promise<T[]> {
     const unread = files.filter((one) => !this.#verdicts.has(one));
     const run = async (one: T) => [one, await this.#check(store, one)] as const;
-    const failed: (BackupFault & { readonly file: string })[] = [];
+    const failed: (BackupFault & { readonly one: T })[] = [];
     for await (const [one, checked] of inOrder(unread, { atOnce, run })) {
       this.#note(one, checked?.ok === true);
       if (checked === undefined) this.#unchecked.push(printableText(pathInStore(store, one.file)));
-      else if (!checked.ok) failed.push({ ...checked.error, file: one.file });
+      else if (!checked.ok) failed.push({ ...checked.error, one });
     }
     // A running cluster may have deleted files meanwhile.
     const names = failed.every(({ isDamaged }) => isDamaged) ? undefined : await listFiles(store);
     const present = names?.ok ? new Set(names.value) : undefined;
-    for (const fault of failed) {
-      if (fault.isDamaged || present?.has(fault.file) !== false) {
+    const newest = this.#options.files.full.findLast((one) => this.#verdicts.get(one));
+    for (const { one, ...fault } of failed) {
+      if (fault.isArchived && newest !== undefined && isBefore(one, newest)) {
+        this.#archived.push(printableText(pathInStore(store, one.file)));
+      } else if (fault.isDamaged || present?.has(one.file) !== false) {
         this.#faults.push(withoutDamageAdvice(fault));
       }
     }

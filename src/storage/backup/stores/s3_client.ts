@@ -212,7 +212,7 @@ export class S3Client {
   #judged(request: Attempt, { status, headers }: Response, body: Uint8Array): S3Response {
     // S3 may send the status 200 early and then an error, so the body is checked too.
     const mayBeError = status !== PARTIAL && body.length <= ERROR_BYTES_MAX;
-    const error = mayBeError ? parseDocument(body, "Error") : null;
+    const error = mayBeError ? parseDocument(body, { name: "Error", field: "Code" }) : null;
     if (status < 300 && error === null) return { headers, body, code: "" };
     const code = childElementText(error, "Code").trim();
     if (request.expected?.includes(code)) return { headers, body, code };

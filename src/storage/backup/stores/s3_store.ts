@@ -9,6 +9,7 @@ import { S3Client, type S3ClientOptions } from "./s3_client.ts";
 import { Upload } from "./s3_upload.ts";
 import { childElementText, childrenOf, parseDocument } from "./s3_xml.ts";
 import {
+  ArchivedFileError,
   type BackupStore,
   discardAfterError,
   type ListRange,
@@ -19,6 +20,8 @@ import {
 } from "../store.ts";
 
 const READ_BYTES = 2 * 1024 * 1024;
+/** The answers to a GET for a file that is missing, empty or archived. */
+const NO_CONTENT = ["NoSuchKey", "InvalidRange", "InvalidObjectState"];
 
 export type S3StoreOptions = Omit<S3ClientOptions, "signal"> & {
   /** The common prefix of the backups' keys, or empty for the whole bucket. */
@@ -105,9 +108,18 @@ export class S3Store implements BackupStore {
       method: "GET",
       key: this.#prefix + name,
       headers: { Range: `bytes=-${lengthBytes}` },
-      expected: ["NoSuchKey", "InvalidRange"],
+      expected: NO_CONTENT,
     });
+    this.#refuseArchived(name, code);
     return code === "" ? body : EMPTY;
+  }
+
+  #refuseArchived(name: string, code: string): void {
+    if (code !== "InvalidObjectState") return;
+    throw new ArchivedFileError(
+      `${this.location}/${printableText(name)} is archived: have the object storage bring it ` +
+        'back, as by "aws s3api restore-object"',
+    );
   }
 
   async *#chunks(name: string): AsyncGenerator<Uint8Array, void, void> {
@@ -120,10 +132,11 @@ export class S3Store implements BackupStore {
         key: this.#prefix + name,
         headers: { Range: `bytes=${offset}-${end}` },
         bytesMax: READ_BYTES,
-        expected: ["NoSuchKey", "InvalidRange"],
+        expected: NO_CONTENT,
       });
       const file = `${this.location}/${printableText(name)}`;
       if (code === "NoSuchKey") throw new StoreError(`there is no ${file}`);
+      this.#refuseArchived(name, code);
       if (code === "InvalidRange") return EMPTY; // an empty file
       size = Number(/\/(\d+)$/.exec(headers.get("content-range") ?? "")?.[1] ?? NaN);
       if (body.length !== Math.min(READ_BYTES, size - offset)) {
@@ -178,7 +191,7 @@ type Page = {
 };
 
 function pageOf(body: Uint8Array): Page | null {
-  const list = parseDocument(body, "ListBucketResult");
+  const list = parseDocument(body, { name: "ListBucketResult", field: "IsTruncated" });
   if (list === null) return null;
   const isEncoded = childElementText(list, "EncodingType").trim() === "url";
   const keys = childrenOf(list, "Contents").map((file) => childElementText(file, "Key"))

@@ -63,7 +63,8 @@ export class Upload {
       isForCleanup: true,
       onDoubt: () => this.#isBeginInDoubt = true,
     });
-    const id = childElementText(parseDocument(body, "InitiateMultipartUploadResult"), "UploadId");
+    const begun = parseDocument(body, { name: "InitiateMultipartUploadResult", field: "UploadId" });
+    const id = childElementText(begun, "UploadId");
     if (id !== "") return id;
     this.#isBeginInDoubt = true;
     throw new StoreError(`${this.#client.host} does not begin an upload like S3 object storage`);
@@ -93,7 +94,8 @@ export class Upload {
       // the file back shows whether it is complete.
       expected: ["NoSuchUpload"],
     });
-    if (code !== "" || parseDocument(body, "CompleteMultipartUploadResult")) this.#id = undefined;
+    const finished = parseDocument(body, { name: "CompleteMultipartUploadResult", field: "ETag" });
+    if (code !== "" || finished !== null) this.#id = undefined;
   }
 
   /** Sends the request that creates the object: a single PUT, or the end of a multipart upload. */

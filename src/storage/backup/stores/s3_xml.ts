@@ -2,12 +2,20 @@
 
 import { parseXml, XmlElement } from "@rgrove/parse-xml";
 
-/** Returns the root element, or null unless `body` is a complete document with the root `name`. */
-export function parseDocument(body: Uint8Array, name: string): XmlElement | null {
+/**
+ * Returns the root element, or null unless `body` is a complete document of the wanted kind. Stores
+ * differ in what they call the root, so a child `field` identifies the kind as well as its `name`.
+ */
+export function parseDocument(
+  body: Uint8Array,
+  { name, field }: { readonly name: string; readonly field: string },
+): XmlElement | null {
   try {
     // Stores send spaces first, to keep the connection open while they work.
     const { root } = parseXml(new TextDecoder().decode(body).trimStart());
-    return root !== null && isCalled(root, name) ? root : null;
+    return root !== null && (isCalled(root, name) || childrenOf(root, field).length > 0)
+      ? root
+      : null;
   } catch {
     return null;
   }

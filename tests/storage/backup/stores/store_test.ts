@@ -205,3 +205,29 @@ Deno.test("names in a list are decoded as XML, and as a URL if the store says so
   await store.write("a&b <c>+.snap", content(1));
   await assert.rejects(store.write("a&b <c>+.snap", content(2)), /exists already/);
 });
+
+Deno.test("answers are known by their content, whatever their root element is called", async () => {
+  const objects = new ObjectStore("shop");
+  const store = bucket(objects);
+  objects.fault = async (request) => {
+    const answer = await objects.serve(request);
+    if (answer.status === 206 || answer.body === null) return answer;
+    const text = (await answer.text()).replaceAll(/(?<=<\/?)(\w+Result|Error)\b/g, "Other");
+    return new Response(
+      text.replace("<EncodingType>", "<IsTruncated>false</IsTruncated>$&"),
+      answer,
+    );
+  };
+  assert.deepEqual(await store.list(), []);
+  const file = await store.write("f", content(6 * MIB));
+  assert.deepEqual(await store.list(), ["f"]);
+  await assert.rejects(summary(store.read("g")), /there is no s3:/);
+  objects.requests.length = 0;
+  await file.discard();
+  assert.equal(objects.requests.length, 1, "the finished upload is not aborted");
+  // Neither may pass for an empty bucket.
+  for (const text of ["<html><p>hello</p></html>", "<ListAllMyBucketsResult/>"]) {
+    objects.fault = () => new Response(text);
+    await assert.rejects(store.list(), /does not answer like S3/);
+  }
+});
