@@ -124,7 +124,7 @@ async function members(etcdctl: Etcdctl, cluster: Cluster): Promise<void> {
   const statuses = rows(await etcdctl.run("endpoint status --cluster"));
   assert.deepEqual(
     statuses.map(([url, id, version]) => [url, id, version]).sort(),
-    listed.map(([id, , , , url]) => [url, id, "3.5.33"]).sort(),
+    listed.map(([id, , , , url]) => [url, id, "3.6.18"]).sort(),
   );
   const leaders = statuses.filter((row) => row.includes("true")).map(([url]) => url);
   assert.deepEqual(leaders, [`http://${(await cluster.leader()).endpoint}`]);

@@ -12,8 +12,9 @@ import { buildResponseHeader, numericMemberId } from "./responses.ts";
 /**
  * The etcd version that Keva reports, without a suffix. kubeadm needs at least 3.5.24, and Kubernetes
  * relies on progress requests of watches from 3.5.13 on. It tries RangeStream whatever the version.
+ * With `RejectOldCluster`, the Go client refuses a server that is two minor versions behind it.
  */
-export const VERSION = { etcdserver: "3.5.33", etcdcluster: "3.5.0" } as const;
+export const VERSION = { etcdserver: "3.6.18", etcdcluster: "3.6.0" } as const;
 
 /**
  * A starting Patroni waits until it gets the version, and exits if it cannot write soon afterwards.
@@ -62,7 +63,7 @@ export const status: UnaryHandler<messages.Empty, typeof messages.STATUS_RESPONS
 ) => {
   const overview = service.members.overview(caller);
   if (!overview.ok) return overview;
-  const { members, leader, commit, applied, sizeBytes } = overview.value;
+  const { members, leader, commit, applied, sizeBytes, quotaBytes } = overview.value;
   const { id, origin, term } = service.position;
   return ok({
     header: buildResponseHeader(service),
@@ -75,6 +76,9 @@ export const status: UnaryHandler<messages.Empty, typeof messages.STATUS_RESPONS
     errors: leader === null ? ["etcdserver: no leader"] : [],
     dbSizeInUse: sizeBytes,
     isLearner: members.find((member) => member.id === id)?.role !== "voter",
+    storageVersion: VERSION.etcdcluster,
+    dbSizeQuota: quotaBytes,
+    downgradeInfo: { enabled: false },
   });
 };
 

@@ -43,12 +43,14 @@ export const hashKv: UnaryHandler<typeof m.HASH_REQUEST, typeof m.HASH_RESPONSE>
   request,
   { service, caller, options },
 ) => {
-  const hashed = await service.actions.checksum(caller, toNonNegative(request.revision), options);
+  const revision = toNonNegative(request.revision);
+  const hashed = await service.actions.checksum(caller, revision, options);
   if (!hashed.ok) return hashed;
   return ok({
     header: buildResponseHeader(service, hashed.value.newest),
     hash: hashed.value.checksum,
     compact_revision: service.compacted || NOT_COMPACTED,
+    hash_revision: revision || hashed.value.newest,
   });
 };
 

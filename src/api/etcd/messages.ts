@@ -221,6 +221,9 @@ export const STATUS_RESPONSE = {
   errors: [8, "string", ANY],
   dbSizeInUse: [9, "int"],
   isLearner: [10, "bool"],
+  storageVersion: [11, "string"],
+  dbSizeQuota: [12, "int"],
+  downgradeInfo: [13, { enabled: [1, "bool"] }],
 } as const;
 
 export const ALARM_REQUEST = { action: [1, ["GET", "ACTIVATE", "DEACTIVATE"]] } as const;
@@ -231,6 +234,7 @@ export const HASH_RESPONSE = {
   ...HEADER_ONLY_RESPONSE,
   hash: [2, "uint32"],
   compact_revision: [3, "int"],
+  hash_revision: [4, "int"],
 } as const;
 
 export const SNAPSHOT_RESPONSE = {

@@ -40,6 +40,7 @@ type Server = { readonly id: string; readonly clientAddress: string; readonly is
 type Overview = Pick<MemberList, "members"> & Pick<NodeStatus, "leader" | "commit" | "applied"> & {
   /** The size of all items, as the quota counts it. */
   readonly sizeBytes: number;
+  readonly quotaBytes: number;
 };
 
 const INVALID_NAME = err(
@@ -82,8 +83,11 @@ export class MemberService {
     const refused = checkIdentity(access, caller) ?? this.#checkOutage();
     if (refused !== null) return err(refused);
     const sizeBytes = replica.state.usedBytes;
-    const { leader, commit, applied } = replica.status();
-    return ok({ members: replica.memberList().members, leader, commit, applied, sizeBytes });
+    const status = replica.status();
+    const { leader, commit, applied } = status;
+    const quotaBytes = status.quotaBytes ?? status.ownQuotaBytes ?? 0;
+    const { members } = replica.memberList();
+    return ok({ members, leader, commit, applied, sizeBytes, quotaBytes });
   }
 
   /**
