@@ -55,6 +55,36 @@ testWith("systemd-analyze finds nothing wrong in keva.service", [SYSTEMD], async
   }
 });
 
+testWith(
+  "after a boot, keva.service waits for a clock that is being synchronised",
+  [LINUX],
+  async () => {
+    const cwd = await Deno.makeTempDir({ prefix: "keva-clock-" });
+    try {
+      const line = /^ExecStartPre=-(timeout \d+ .*)$/m.exec(recipe("keva.service"))?.[1] ??
+        assert.fail();
+      const script = line.replaceAll("$$", "$").replaceAll("%%", "%").replace("/proc/", "");
+      // Its clock is synchronised from the third question on.
+      const timedatectl = `#!/bin/sh
+      case "$*" in *NTPSynchronized*) echo >> asked ;; *) echo "$NTP"; exit ;; esac
+      if [ "$(wc -l < asked)" -lt 3 ]; then echo no; else echo yes; fi`;
+      Deno.writeTextFileSync(`${cwd}/timedatectl`, timedatectl, { mode: 0o700 });
+      const questions = async (uptime: string, NTP: string) => {
+        Deno.writeTextFileSync(`${cwd}/uptime`, `${uptime} 1.00\n`);
+        Deno.writeTextFileSync(`${cwd}/asked`, "");
+        const env = { NTP, PATH: `${cwd}:${Deno.env.get("PATH")}` };
+        await output("sh", { args: ["-c", script], cwd, env });
+        return Deno.readTextFileSync(`${cwd}/asked`).length;
+      };
+      assert.equal(await questions("20.51", "yes"), 3);
+      assert.equal(await questions("20.51", "no"), 0);
+      assert.equal(await questions("9000.51", "yes"), 0);
+    } finally {
+      await Deno.remove(cwd, { recursive: true });
+    }
+  },
+);
+
 clusterTest("a node tells systemd when it listens, without waiting for a quorum", {
   needs: [LINUX],
 }, async ({ cluster }) => {
