@@ -107,7 +107,12 @@ export function tlsFailure(endpoint: Endpoint, failure: unknown): TlsFailure | n
     return { message: `the TLS handshake with ${where} failed`, next, isBefore: false };
   }
   const explanation = FAILURES.find(([reported]) => reported.test(text))?.[1](where);
-  return explanation === undefined ? null : { ...explanation, isBefore: true };
+  if (explanation === undefined) return null;
+  // https://github.com/nodejs/node/issues/64144
+  const hint = text.includes("ALTNAME_INVALID") && endpoint.host.includes(":")
+    ? "Update Node: some versions, such as 26.4, refuse all certificates for IPv6 addresses. "
+    : "";
+  return { ...explanation, next: hint + explanation.next, isBefore: true };
 }
 
 /**

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { type HttpServer, serveHttp } from "../../../../src/api/mod.ts";
 import { utf8 } from "../../../../src/base/mod.ts";
 import { KevaClient, KevaError } from "../../../../src/client/mod.ts";
+import { tlsFailure } from "../../../../src/client/transport/tls_failure.ts";
 import { network, systemClock, tlsFetch, tlsNetwork } from "../../../../src/server/platform/mod.ts";
 import { Service } from "../../../../src/api/service/mod.ts";
 import { Authority, LOCAL_NAMES, type Pair } from "../../../support/certificates.ts";
@@ -186,4 +187,13 @@ Deno.test("tlsFetch() starts no work that outlasts it", async () => {
     console.log(String(tlsFetch({}).ok));`;
   const { stdout } = await new Deno.Command(Deno.execPath(), { args: ["eval", script] }).output();
   assert.equal(new TextDecoder().decode(stdout), "true\n");
+});
+
+Deno.test("if Node refuses a certificate for an IPv6 address, its version is a suspect", () => {
+  const cause = { code: "ERR_TLS_CERT_ALTNAME_INVALID" };
+  const advice = (host: string) =>
+    tlsFailure({ scheme: "https", host, port: 380 }, new TypeError("fetch failed", { cause }))
+      ?.next;
+  assert.match(advice("::1") ?? "", /^Update Node.*http\.hosts/);
+  assert.doesNotMatch(advice("127.0.0.1") ?? "", /Node/);
 });
