@@ -20,7 +20,7 @@ import type { TargetKind } from "./target.ts";
 const PATIENCE_MS = 300_000;
 /** The limit for each experiment and target. That with 8 GiB takes etcd a quarter of an hour. */
 const EXPERIMENT_MS_MAX = 40 * 60_000;
-const LAUNCHER = "Keva is a launcher here: it starts later and takes more memory than a binary.";
+const LAUNCHER = "Keva is a launcher here: a binary may differ in start time and memory.";
 
 async function main(options: Options): Promise<number> {
   if (Deno.build.os !== "linux") {

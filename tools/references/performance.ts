@@ -115,8 +115,8 @@ const HEADLINES: Readonly<Record<string, readonly [row: string, unit: Unit]>> = 
 const NONE = "–";
 
 /** Replaces the note of the bench, for readers who do not know the build. */
-const LAUNCHER = "Keva ran through a [launcher script](../CONTRIBUTING.md#the-build), " +
-  "which starts slower and takes more memory than the single binary.";
+const LAUNCHER = "Keva ran through a [launcher script](../CONTRIBUTING.md#the-build). " +
+  "The single binary may differ in start time and memory.";
 
 type Pages = { readonly readme: string; readonly page: string };
 
