@@ -38,6 +38,7 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/e2e/stop_test.ts": 60,
   "tests/e2e/chart_test.ts": 60,
   "tests/e2e/chaos_test.ts": 50,
+  "tests/e2e/smoke_test.ts": 40,
   "tests/e2e/etcd_tools_test.ts": 50,
   "tests/sim/fixed_seeds_test.ts": 50,
   "tests/sim/conversion_test.ts": 25,

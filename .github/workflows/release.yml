@@ -1,4 +1,5 @@
-# Builds the files of a release. For a tag, it attaches them to a draft, which a maintainer publishes.
+# Builds the files of a release, and tries them.
+# For a tag, it attaches them to a draft, which a maintainer publishes.
 name: Release
 
 on:
@@ -16,14 +17,17 @@ defaults:
     shell: bash
 
 jobs:
+  ci:
+    uses: ./.github/workflows/ci.yml
+
   build:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
       - uses: mamba-org/setup-micromamba@v3
@@ -59,17 +63,54 @@ jobs:
         run: |
           sha256sum "keva-$VERSION-chart.tgz" "keva-$VERSION-image.tar" >> SHA256SUMS
           sha256sum --check SHA256SUMS
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: dist/release
           compression-level: 0
           overwrite: true
 
+  smoke:
+    needs: build
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { target: x86_64-unknown-linux-gnu, runner: ubuntu-24.04 }
+          - { target: aarch64-unknown-linux-gnu, runner: ubuntu-24.04-arm }
+          - { target: x86_64-apple-darwin, runner: macos-15-intel }
+          - { target: aarch64-apple-darwin, runner: macos-15 }
+          - { target: x86_64-pc-windows-msvc, runner: windows-2025 }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          sparse-checkout: tools/release
+          persist-credentials: false
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 26
+      - uses: actions/download-artifact@v8
+        with:
+          name: release
+          path: release
+      - name: Run three nodes from the binary in the archive
+        env:
+          TARGET: ${{ matrix.target }}
+        run: |
+          if [ "$RUNNER_OS" = Windows ]; then
+            7z x release/keva-*-"$TARGET".zip
+            node tools/release/smoke.ts keva-*-"$TARGET"/keva.exe
+          else
+            tar -xzf release/keva-*-"$TARGET".tar.gz
+            node tools/release/smoke.ts keva-*-"$TARGET"/keva
+          fi
+
   # This job may write to the repository, so it runs no code of the project or its dependencies.
   draft:
     if: github.ref_type == 'tag'
-    needs: build
+    needs: [ci, smoke]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:
@@ -79,7 +120,7 @@ jobs:
       GH_REPO: ${{ github.repository }}
       TAG: ${{ github.ref_name }}
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: release
       - name: Attach the files to a draft
