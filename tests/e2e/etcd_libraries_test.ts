@@ -1,12 +1,13 @@
-/** The usual libraries for etcd in Python and in Node, on three nodes of Keva. */
+/** The usual libraries for etcd in Python and in Node, and gRPC for Java, on three nodes of Keva. */
 
 import assert from "node:assert/strict";
 import { ROOT } from "../../tools/paths.ts";
 import { PYTHON_ETCD3 } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
 import { clusterTest, PATIENT } from "./support/cluster.ts";
+import { buildGrpcClient, GRPC_CLIENT_ARGS, GRPC_JAVA } from "./support/java.ts";
 import { textOf } from "./support/kv.ts";
-import { printed } from "./support/process.ts";
+import { printed, RunningProcess } from "./support/process.ts";
 
 const PROGRAMS = `${ROOT}/tests/e2e/etcd_clients`;
 
@@ -58,4 +59,45 @@ clusterTest("npm's etcd3: keys, watches, leases, locks, transactions and an elec
   const program = `${PROGRAMS}/npm_etcd3.ts`;
   const args = [program, token, ...cluster.nodes.map(({ endpoint }) => endpoint)];
   assert.equal(await printed("node", { args }), "3");
+});
+
+clusterTest("gRPC for Java notices no node that is drained, restarts or is removed", {
+  ...PATIENT,
+  needs: GRPC_JAVA,
+}, async ({ cluster }) => {
+  const cwd = cluster.directory;
+  await buildGrpcClient(cwd);
+  Deno.writeTextFileSync(`${cwd}/token`, "");
+  await cluster.start();
+  const ENDPOINTS = cluster.nodes.map(({ userPort }) => `http://127.0.0.1:${userPort}`).join();
+  const env = { ENDPOINTS, INSTANCE: "app" };
+  const client = new RunningProcess("java", { args: GRPC_CLIENT_ARGS, cwd, env });
+  const goesOn = async () => {
+    for (const job of ["write", "write", "write", "watch", "registered"]) {
+      await client.line(RegExp(`^ok ${job}|^[a-z]+: `), { from: client.lines.length });
+    }
+    assert.deepEqual(client.lines.filter((line) => /^[a-z]+: /.test(line)), []);
+  };
+  const run = async (...args: string[]) => {
+    const { code, stderr } = await cluster.keva([...args, "--timeout", "60"]);
+    assert.equal(code, 0, stderr);
+    await goesOn();
+  };
+  try {
+    await goesOn();
+    // With `pick_first`, the client uses the first node that accepts its connection.
+    const first = cluster.node("n1");
+    await run("drain", "n1");
+    await run("drain", "n1", "--undo");
+    await run("drain", "n1");
+    await first.stop();
+    await goesOn();
+    first.start();
+    await first.ready();
+    await run("member", "remove", "n2");
+    await cluster.node("n2").running.end();
+    await goesOn();
+  } finally {
+    await client.kill();
+  }
 });

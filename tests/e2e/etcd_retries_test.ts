@@ -61,10 +61,10 @@ testWith("etcd's Go client repeats no write whose outcome is unknown", GO, async
 
 Deno.test("npm's etcd3 repeats no write whose outcome is unknown, but one that was refused", async () => {
   using node = await fakeNode();
-  using drained = await fakeNode();
-  await drained.replica.drain();
+  using joining = await fakeNode();
+  joining.replica.setOutage({ ...LOST, code: "joining", effect: "none" });
   const program = `${PROGRAMS}/npm_etcd3_put.ts`;
-  const put = () => printed("node", { args: [program, drained.endpoint, node.endpoint] });
+  const put = () => printed("node", { args: [program, joining.endpoint, node.endpoint] });
   assert.equal(await put(), "ok");
   node.replica.failure = LOST;
   assert.match(await put(), /etcdserver: request timed out/);

@@ -2,14 +2,14 @@
 
 import assert from "node:assert/strict";
 import { codeOf } from "../embedding/support.ts";
-import { type Need, program, testWith } from "../support/needs.ts";
+import { type Need, testWith } from "../support/needs.ts";
 import { GO, GO_ENV } from "./support/go.ts";
+import { JAVAC } from "./support/java.ts";
 import { printed } from "./support/process.ts";
 import { Site } from "./support/site.ts";
 
 const PAGE = "docs/languages.md";
 const [SET_UP = "", RUN_JAVA = ""] = codeOf(PAGE, "sh");
-const JAVA = program("javac (Debian: default-jdk-headless)", "javac", "-version");
 
 function exampleTest(
   language: string,
@@ -33,7 +33,7 @@ exampleTest("go", GO, (site, code) => {
   return printed("go", { args: ["run", "main.go"], cwd: site.directory, env: GO_ENV });
 });
 
-exampleTest("java", [JAVA], (site, code) => {
+exampleTest("java", [JAVAC], (site, code) => {
   site.write("Hello.java", code);
   return printed("sh", { args: ["-ec", RUN_JAVA], cwd: site.directory });
 });

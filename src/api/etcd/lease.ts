@@ -4,7 +4,7 @@ import { err, limits, ok, type Result } from "../../base/mod.ts";
 import { accountOf, type RequestOptions, type ServiceError } from "../service/mod.ts";
 import type { GrpcCallContext, StreamHandler, UnaryHandler } from "../grpc/method.ts";
 import { isFromGoClient } from "../http/go_client.ts";
-import { isFromGrpcCore } from "../http/out_of_service.ts";
+import type { Request } from "../http/request.ts";
 import { errors } from "./errors.ts";
 import { runIfLeaderReachable } from "./failover.ts";
 import type * as messages from "./messages.ts";
@@ -74,6 +74,11 @@ export const keepAlive: StreamHandler<typeof messages.LEASE_ID, typeof messages.
     },
   });
 };
+
+/** The libraries for Python, Ruby and PHP are built on gRPC's C core, and repeat no call. */
+function isFromGrpcCore(request: Request): boolean {
+  return /\bgrpc-c\//.test(request.header("user-agent") ?? "");
+}
 
 /**
  * Runs the work for a message of a duplex stream as a request of its caller. Otherwise a caller with

@@ -22,6 +22,8 @@ export type RequestSender = {
   readonly waitMsMax: number;
   /** The node is drained, but this client would only come back, so its streams are not ended. */
   readonly mayStay?: boolean;
+  /** The node is out of service, but serves this gRPC call. Its client should then connect anew. */
+  readonly reconnectsLater?: boolean;
 };
 
 /** Answers requests. A running node, a node that is loading, and `keva ui` each have their own. */

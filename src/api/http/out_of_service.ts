@@ -4,12 +4,16 @@
  *
  * | client                  | the node still works             | it cannot serve           |
  * | ----------------------- | -------------------------------- | ------------------------- |
- * | gRPC, HTTP API          | an error                         | an error                  |
- * | gRPC's C core (Python)  | is served                        | an error                  |
+ * | HTTP API, etcd for Go   | an error                         | an error                  |
+ * | any other gRPC client   | is served                        | an error                  |
  * | JSON gateway (`hangUp`) | no response; a write is served   | no response               |
  * | Deno KV (`never`)       | an error at first, then served   | an error, and it retries  |
  * | an HTTP proxy           | is served                        | no response; a POST waits |
  * | behind a TCP balancer   | is served                        | an error                  |
+ *
+ * gRPC picks a node by the state of its connections, not by their answers, so a client returns to
+ * an open port after every error and GOAWAY. Only etcd's Go client has a signal that means "repeat
+ * this call on the next node".
  *
  * By default, nginx passes an error on, and tries another node only if there is no response. It
  * never sends a POST twice.
@@ -18,6 +22,7 @@
 import { normalizeHost } from "../../base/mod.ts";
 import { OPERATOR_ROLE, type Service } from "../service/mod.ts";
 import type { ErrorCode, HttpError } from "./errors.ts";
+import { isFromGoClient } from "./go_client.ts";
 import type { Request } from "./request.ts";
 import { problemResponse, type Response } from "./response.ts";
 import type { Endpoint } from "./route.ts";
@@ -31,18 +36,27 @@ export const PROXY_WAIT_MS = 30_000;
  */
 export const REBALANCE_MS = 3_000;
 
+/**
+ * How long a node that is being removed keeps its port open for a load balancer. With a balancer it
+ * can serve for three seconds, and closing the port takes a moment.
+ */
+export const LEAVING_NOTICE_MS = 2_500;
+
 const PROXY_HEADERS = ["x-forwarded-for", "x-forwarded-proto", "x-real-ip", "forwarded", "via"];
 const OUTAGES: readonly ErrorCode[] = ["stopping", "joining", "dataWrong"];
 
 /** A request with its route. */
 export type Arrival = { readonly route: Endpoint; readonly request: Request };
 
-function isForData({ permission }: Endpoint): boolean {
+export function isForData({ permission }: Endpoint): boolean {
   return permission === "read" || permission === "write" || permission === "watch";
 }
 
-/** Only with `serve` does the connection stay open afterwards. */
-export type Treatment = "refuse" | "serveAndClose" | "serve";
+/**
+ * Only with `serve` does the connection take further requests. `serveAndClose` also ends a stream at
+ * once, whereas `serveAndReconnect` lets it go on.
+ */
+export type Treatment = "refuse" | "serveAndClose" | "serveAndReconnect" | "serve";
 
 type Circumstances = Pick<Service, "departure" | "outageMs"> & {
   /** The host names that may stand for all nodes. */
@@ -55,29 +69,34 @@ export function treatmentOf(
   arrival: Arrival,
   { departure, outageMs, sharedHosts, roles }: Circumstances,
 ): Treatment {
-  if (!isForData(arrival.route)) return "serveAndClose";
+  const { movesOn, grpcType } = arrival.route;
+  const isGrpc = grpcType !== undefined;
+  if (!isForData(arrival.route) && !isGrpc) return "serveAndClose";
   // No other node accepts the operator token of this one.
   const needsThisNode = roles.includes(OPERATOR_ROLE) || cannotMoveOn(arrival, sharedHosts);
-  if (departure === null || !needsThisNode) return "refuse";
-  const { movesOn, grpcType } = arrival.route;
-  // A connection of gRPC lasts for ever, so a balancer can move it only after a GOAWAY.
-  const isRebalancing = (movesOn === "never" && outageMs < REBALANCE_MS) ||
-    (grpcType !== undefined && isThroughBalancer(arrival, sharedHosts));
-  return departure === "drained" && !isRebalancing ? "serve" : "serveAndClose";
+  if (departure === null || !needsThisNode) {
+    return isForData(arrival.route) ? "refuse" : "serveAndClose";
+  }
+  const isRebalancing = movesOn === "never" && outageMs < REBALANCE_MS;
+  if (departure !== "drained" || isRebalancing) return "serveAndClose";
+  // A connection of gRPC lasts for ever, so a balancer can move it only after a GOAWAY. The streams
+  // must go on, because the name may also be one in DNS, which leads back to this node.
+  return isGrpc && isThroughBalancer(arrival, sharedHosts) ? "serveAndReconnect" : "serve";
 }
 
 /** Whether no refusal would make the client repeat this request on another node. */
 function cannotMoveOn(arrival: Arrival, sharedHosts: readonly string[]): boolean {
   const { movesOn, permission, grpcType } = arrival.route;
-  if (grpcType !== undefined) return isFromGrpcCore(arrival.request);
+  if (isThroughBalancer(arrival, sharedHosts)) return true;
+  if (grpcType !== undefined) return returnsToOpenPort(arrival);
   // Without a response, a client has to assume that its write may have happened.
   return movesOn === "never" || (movesOn === "hangUp" && permission === "write") ||
-    isFromProxy(arrival) || isThroughBalancer(arrival, sharedHosts);
+    isFromProxy(arrival);
 }
 
-/** The libraries for Python, Ruby and PHP are built on gRPC's C core, and repeat no call. */
-export function isFromGrpcCore(request: Request): boolean {
-  return /\bgrpc-c\//.test(request.header("user-agent") ?? "");
+/** Whether this is a gRPC call whose client leaves a node only if it cannot connect. */
+export function returnsToOpenPort({ route, request }: Arrival): boolean {
+  return route.grpcType !== undefined && !isFromGoClient(request);
 }
 
 /** Whether the request fails for good unless this node serves it. */

@@ -13,9 +13,11 @@ import type { AnswerCounter, HttpCounters } from "./counters.ts";
 import { type HttpError, refusal } from "./errors.ts";
 import {
   type Arrival,
+  isForData,
   isUnrepeatable,
   PROXY_WAIT_MS,
   refusalFor,
+  returnsToOpenPort,
   type Treatment,
   treatmentOf,
 } from "./out_of_service.ts";
@@ -60,6 +62,8 @@ type Methods = ReadonlyMap<string, Entry>;
 export class Router implements RequestRouter {
   /** Whether a proxy has sent a request that it would not have repeated on another node. */
   hasUnrepeatableRequests = false;
+  /** Whether a gRPC client has used data, and would stay with this node while its port is open. */
+  hasReturningClients = false;
   readonly options: RouterOptions;
   readonly #paths = new Map<string, Map<string, Entry>>();
   /** Routes whose path ends in a key, except {@link KEY_ROUTE_PATH}, which is looked up first. */
@@ -132,14 +136,16 @@ class NodeRequest implements RoutedRequest {
     const route = "status" in this.#match ? null : this.#match.route;
     const identified = route && this.#callerOf(route);
     const caller = identified?.ok ? identified.value : request.anonymous ?? nobody;
+    const treatment = route && service.isOut ? this.#treatmentOf({ route, request }, caller) : null;
     return {
       caller,
       account: accountOf(caller),
       isPublic: !identified?.ok || route?.permission === "public",
       // An administrative request without a stamp counts as made when its handler starts.
       waitMsMax: route?.permission === "admin" ? limits.adminWaitMsMax : service.requestTimeoutMs,
-      mayStay: route !== null && service.isOut &&
-        this.#treatmentOf({ route, request }, caller) === "serve",
+      mayStay: treatment === "serve" || treatment === "serveAndReconnect",
+      reconnectsLater: route?.grpcType !== undefined &&
+        (treatment === "serveAndClose" || treatment === "serveAndReconnect"),
     };
   }
 
@@ -189,6 +195,7 @@ class NodeRequest implements RoutedRequest {
   #checkOutage(arrival: Arrival, caller: Caller): HttpError | null {
     const { service } = this.#router.options;
     this.#router.hasUnrepeatableRequests ||= isUnrepeatable(arrival);
+    this.#router.hasReturningClients ||= isForData(arrival.route) && returnsToOpenPort(arrival);
     if (!service.isOut) return null;
     return this.#treatmentOf(arrival, caller) === "refuse" ? service.outage : null;
   }

@@ -144,6 +144,11 @@ export class Http2Connection implements StreamConnectionContext {
   /** Ends watches, and tells the client to use another connection for further requests. */
   drain(): void {
     for (const stream of this.#streams.values()) stream.endResponse();
+    this.#announceEnd();
+  }
+
+  /** Open streams go on, and those that are sent away end by themselves. */
+  #announceEnd(): void {
     if (this.#phase !== "open") return;
     this.#phase = "announced";
     this.#drainedAt = this.context.clock.now();
@@ -166,7 +171,9 @@ export class Http2Connection implements StreamConnectionContext {
       const reason = `a frame or header block took more than ${limits.headerTimeoutMs} ms`;
       return this.#abort(Code.enhanceYourCalm, reason);
     }
-    if (nowMs >= this.#drainAt || nowMs - this.#idleSince >= limits.idleTimeoutMs) this.drain();
+    if (nowMs >= this.#drainAt || nowMs - this.#idleSince >= limits.idleTimeoutMs) {
+      this.#announceEnd();
+    }
     const isSilent = nowMs - this.#drainedAt >= limits.lingerTimeoutMs;
     if (isSilent && this.#streams.size === 0) return this.#finish();
     for (const stream of this.#streams.values()) stream.expire(nowMs);
@@ -231,7 +238,7 @@ export class Http2Connection implements StreamConnectionContext {
   #probe(nowMs: number): void {
     if (nowMs - this.#heardAt < this.context.limits.idleTimeoutMs) return;
     this.#heardAt = nowMs;
-    if (this.#phase === "open" && this.#streams.values().some((stream) => stream.isDuplex)) {
+    if (this.#streams.values().some((stream) => stream.isDuplex)) {
       this.sender.frames.frame({ type: FrameType.ping }, PROBE);
     }
   }
@@ -327,12 +334,12 @@ export class Http2Connection implements StreamConnectionContext {
     this.#lastAccepted = id;
     this.#idleSince = Infinity;
     stream.begin((flags & Flag.endStream) !== 0, this.#refused);
-    if (this.#phase !== "open" || (!stream.isSentAway && this.#refused === null)) return;
-    // The server is draining or refuses this connection, so it sends a GOAWAY. For etcd's Go client
-    // this waits until the next timeout check (`expire`): that client reconnects at once, and fails
-    // a write that gets a GOAWAY twice in a row.
-    if (isFromGoClient(request)) this.#drainAt = clock.now();
-    else this.drain();
+    if (!stream.isSentAway && !from.reconnectsLater && this.#refused === null) return;
+    // The server is draining or refuses this connection, so it sends a GOAWAY. If the call of a gRPC
+    // client could still succeed, this waits until the next timeout check (`expire`): such a client
+    // reconnects at once, and fails a write that gets a GOAWAY twice in a row.
+    if (from.reconnectsLater || isFromGoClient(request)) this.#drainAt = clock.now();
+    else this.#announceEnd();
   }
 
   /**

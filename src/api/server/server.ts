@@ -8,6 +8,7 @@ import {
   type Log,
   Pool,
   sleep,
+  type Timer,
 } from "../../base/mod.ts";
 import type { PoolStatus } from "../../model/wire/mod.ts";
 import { poolStatus, type Scheduler, type Service } from "../service/mod.ts";
@@ -20,6 +21,7 @@ import { HttpCounters, type TlsCounters } from "../http/counters.ts";
 import { HostAllowlist } from "../http/hosts.ts";
 import { type HttpLimits, httpLimits, type PathsByEndpointFlag } from "../http/limits.ts";
 import { DateHeader } from "../http/date_header.ts";
+import { LEAVING_NOTICE_MS } from "../http/out_of_service.ts";
 import { ReadPacer } from "../http/read_pacer.ts";
 import { Router } from "../http/router.ts";
 
@@ -101,11 +103,11 @@ const ACCEPT_TURNS = 128;
 
 /** Starts the server for clients. Rejects with a NetworkError if it cannot listen on `address`. */
 export async function serveHttp(options: HttpOptions): Promise<HttpServer> {
-  const { log, service } = options;
+  const { clock, log, service, sharedHosts = [] } = options;
   const limits = httpLimits(service.valueBytesMax, options.limits ?? {});
   const counters = new HttpCounters();
   const router = new Router({
-    sharedHosts: options.sharedHosts,
+    sharedHosts,
     routes: endpoints,
     service,
     log,
@@ -122,16 +124,26 @@ export async function serveHttp(options: HttpOptions): Promise<HttpServer> {
     credentials: service,
     bufferShare: () => service.bufferShare,
   });
+  let notice: Timer | undefined;
+  const unfollow = () => {
+    notice?.cancel();
+    unlisten();
+  };
   const drain = (timeoutMs: number) => {
     unfollow();
     return server.drain(timeoutMs);
   };
-  const unfollow = service.outages.listen(() => {
+  const unlisten = service.outages.listen(() => {
     server.setOutage(service.isOut);
-    // A removed node can serve nothing, and only a closed port makes a proxy post to another one.
-    if (service.departure === "leaving" && router.hasUnrepeatableRequests) {
-      void drain(service.requestTimeoutMsMax);
-    }
+    if (!service.isOut) notice?.cancel();
+    if (service.departure !== "leaving") return;
+    // A removed node can serve nothing, and only a closed port moves gRPC and the POSTs of a proxy.
+    const leave = () => void drain(service.requestTimeoutMsMax);
+    if (router.hasUnrepeatableRequests) return leave();
+    notice?.cancel();
+    notice = clock.after(sharedHosts.length > 0 ? LEAVING_NOTICE_MS : 0, () => {
+      if (router.hasReturningClients) leave();
+    });
   });
   server.setOutage(service.isOut);
   return {

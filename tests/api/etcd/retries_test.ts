@@ -187,6 +187,34 @@ etcdTest(
   },
 );
 
+for (
+  const [who, headers, goAways] of [
+    ["any other client", {}, 0],
+    ["a name for all nodes", { ":authority": "kv.example.com" }, 1],
+    ["the Go client at such a name", { ...GO, ":authority": "kv.example.com" }, 1],
+  ] as const
+) {
+  etcdTest(`a drained node serves ${who} until it stops`, {}, async (etcd, harness) => {
+    await etcd.call("Lease/LeaseGrant", { ID: 1n, TTL: 60 });
+    await harness.replica.drain();
+    const client = new EtcdClient(await Http2Client.of(harness), headers);
+    await harness.clock.advance(250 - harness.clock.now() % 250 + 10);
+    const watch = client.open("Watch/Watch").send({ create_request: KEY });
+    const renewing = client.open("Lease/LeaseKeepAlive");
+    assert.equal(await client.statusOf("KV/Put", KEY), "0");
+    assert.equal(await client.statusOf("Maintenance/Status", {}), "0");
+    assert.equal(client.http2.goAways.length, 0);
+    await watch.take(1_000);
+    assert.equal(client.http2.goAways.length, goAways);
+    harness.replica.store("a", bytes("v"));
+    assert.equal((await watch.take())[0]?.events.length, 1);
+    assert.equal((await renewing.send({ ID: 1n }).take())[0]?.TTL, 60);
+    harness.replica.setOutage(failure("stopping", "none"), "stopping");
+    await watch.take();
+    assert.deepEqual([watch, renewing].map(({ status }) => status?.slice(0, 2)), ["14", "14"]);
+  });
+}
+
 etcdTest("calls beyond the limits of streams and memory go elsewhere", {
   limits: { streamsPerConnectionMax: 2, bodyBytesInFlightMax: 100 },
 }, async (etcd) => {

@@ -19,16 +19,19 @@ const OUTAGES = [
 const MOVES_ON = "refuse refuse refuse refuse";
 const STAYS = "serve serve serveAndClose refuse";
 const BALANCED = { host: "Keva.Example.:3801" };
-const PYTHON = { "user-agent": "grpc-python/1.51.1 grpc-c/29.0.0 (linux; chttp2)" };
+const GRPC = { grpcType: "unary" } as const;
+const GO = { "client-api-version": "3.6.0" };
+const IS_MOVED = "serveAndReconnect serveAndReconnect serveAndClose refuse";
 
 const CASES: [string, Client, string][] = [
   ["the HTTP API", {}, MOVES_ON],
-  ["gRPC behind a balancer", { route: { grpcType: "unary" }, headers: BALANCED }, MOVES_ON],
-  ["Python's gRPC", { route: { grpcType: "unary" }, headers: PYTHON }, STAYS],
-  ["Python's gRPC behind a balancer", {
-    route: { grpcType: "unary" },
-    headers: { ...PYTHON, ...BALANCED },
-  }, "serveAndClose serveAndClose serveAndClose refuse"],
+  ["gRPC", { route: GRPC }, STAYS],
+  ["gRPC behind a balancer", { route: GRPC, headers: BALANCED }, IS_MOVED],
+  ["the Go client", { route: GRPC, headers: GO }, MOVES_ON],
+  ["the Go client behind a balancer", { route: GRPC, headers: { ...GO, ...BALANCED } }, IS_MOVED],
+  ["gRPC's health check", {
+    route: { ...GRPC, permission: "public" },
+  }, "serve serve serveAndClose serveAndClose"],
   ["a read through the gateway", { route: { movesOn: "hangUp" } }, MOVES_ON],
   ["a write through the gateway", { route: { movesOn: "hangUp", permission: "write" } }, STAYS],
   ["an HTTP proxy", { headers: { via: "1.1 proxy" } }, STAYS],
@@ -43,7 +46,7 @@ const CASES: [string, Client, string][] = [
 for (const [name, { route, headers, roles = [] }, expected] of CASES) {
   Deno.test(`how a node that is out of service treats ${name}`, () => {
     const all: Record<string, string> = { host: "host1:3801", ...headers };
-    const request = { minorVersion: 1, header: (name: string) => all[name] ?? null };
+    const request = { minorVersion: 1, isHttp2: true, header: (name: string) => all[name] ?? null };
     const arrival = { route: { permission: "read", ...route }, request } as Arrival;
     const found = OUTAGES.map((outage) =>
       treatmentOf(arrival, { ...outage, roles, sharedHosts: ["keva.example", "fd00::1"] })

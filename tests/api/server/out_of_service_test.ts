@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { serveWhileLoading } from "../../../src/api/mod.ts";
 import { MemoryLog } from "../../support/memory_log.ts";
-import { etcdTest } from "../etcd/support.ts";
+import { bytes, etcdTest } from "../etcd/support.ts";
 import { Harness, request, statuses } from "../support.ts";
 
 const PUT = request("PUT /v1/storage/key/a", [], "1");
@@ -73,6 +73,16 @@ etcdTest("a leaving node closes its port if a proxy posts to it", {}, async (_, 
   await harness.clock.advance(500);
   const dialed = harness.network.on("client").dial({ host: "server", port: 380 }, 1_000);
   await Promise.all([assert.rejects(dialed, /refused/), harness.clock.advance(10)]);
+});
+
+etcdTest("a leaving node closes its port for gRPC, after a balancer", {}, async (etcd, harness) => {
+  const dial = () => harness.network.on("client").dial({ host: "server", port: 380 }, 1_000);
+  await etcd.call("KV/Range", { key: bytes("a") });
+  harness.replica.setOutage(outage("stopping"), "leaving");
+  await harness.clock.advance(2_000);
+  assert.equal(await outcomeOf(harness, PROXIES[3](PUT)), 200);
+  await harness.clock.advance(900);
+  await Promise.all([assert.rejects(dial(), /refused/), harness.clock.advance(10)]);
 });
 
 /** Each begins an outage, and returns the function that ends it. */

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { ROOT } from "../../../tools/paths.ts";
 import { KUBE_APISERVER, program } from "../../support/needs.ts";
 import { GO, GO_ENV } from "../support/go.ts";
+import { buildGrpcClient, GRPC_CLIENT_ARGS, GRPC_JAVA } from "../support/java.ts";
 import { printed } from "../support/process.ts";
 import { blocksOf } from "../support/steps.ts";
 import type { Program } from "./application.ts";
@@ -82,6 +83,17 @@ const NPM_ETCD3: Program = {
   jobs: ["write", "watch", "lead"],
   install: ({ site }) => bundle(site, "npm_etcd3.ts", "etcd3"),
   commands: ["node program.mjs"],
+  reloads: RESTARTS,
+};
+
+const JAVA_CLIENT: Program = {
+  name: "Java gRPC",
+  ...tokenFor("java"),
+  needs: GRPC_JAVA,
+  runsOnEtcd: true,
+  jobs: ["write", "watch", "registered"],
+  install: ({ site }) => buildGrpcClient(site.path("java")),
+  commands: [`java ${GRPC_CLIENT_ARGS.join(" ")}`],
   reloads: RESTARTS,
 };
 
@@ -188,6 +200,7 @@ export const PROGRAMS: readonly Program[] = [
   KUBERNETES,
   GO_CLIENT,
   NPM_ETCD3,
+  JAVA_CLIENT,
   KEVA_CLIENT,
   KEVA_RUN,
   KEVA_LOCK,
