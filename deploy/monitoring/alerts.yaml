@@ -19,13 +19,17 @@ groups:
           max by (cluster) (keva_voters_reachable{job="keva"})
           - floor(max by (cluster) (keva_members{job="keva", role="voter"}) / 2) - 1
 
+      # A pod without an address is no target, so `up` vanishes instead of becoming 0. A cluster is
+      # missed for a day.
       - alert: KevaClusterDown
-        expr: max by (cluster) (up{job="keva"}) == 0
+        expr: |
+          group by (cluster) (last_over_time(up{job="keva"}[1d]))
+          unless on (cluster) up{job="keva"} == 1
         for: 2m
         labels: { severity: critical }
         annotations:
           summary: No node of {{ $labels.cluster }} answers Prometheus.
-          action: Run "keva status". If the nodes are up, check the token and the authority that Prometheus has.
+          action: Run "keva status". If the nodes are up, check the token and the authority that Prometheus has. If the cluster was removed, silence this for a day.
           runbook: docs/operations.md#monitoring
 
       - alert: KevaNodeDown
@@ -38,6 +42,21 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} of {{ $labels.cluster }} does not answer Prometheus."
           action: Read the end of its log, and start it. If it was removed, remove it from the targets too.
+          runbook: docs/runbooks.md#a-node-is-down
+
+      # More voters are missing than targets are down. KevaQuorumAtRisk takes over when no further
+      # one may fail.
+      - alert: KevaVoterMissing
+        expr: |
+          max by (cluster) (keva_members{job="keva", role="voter"})
+          - max by (cluster) (keva_voters_reachable{job="keva"})
+          > sum by (cluster) (1 - up{job="keva"})
+          and on (cluster) cluster:keva_failures_tolerated > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.cluster }} misses {{ $value }} of its voters."
+          action: Bring the missing nodes back. "keva doctor" names them. On Kubernetes, look for pending pods.
           runbook: docs/runbooks.md#a-node-is-down
 
       - alert: KevaNoQuorum

@@ -10,6 +10,7 @@ import {
   DAY_SECONDS,
   DOWN,
   GIB,
+  GONE,
   type Metrics,
   promtoolFiles,
   requests,
@@ -20,6 +21,7 @@ import {
 } from "./scenario.ts";
 
 const N2 = "instance=n2:3801";
+const THREE_VOTERS = { [VOTERS]: 3, keva_voters_reachable: 3 };
 const DRAINED = { keva_outage_planned: 1 };
 
 function fires(what: string | string[], minutes: number, story: Story): Omit<Scenario, "name"> {
@@ -49,6 +51,12 @@ function onN2(metrics: (value: number, minute: number) => Metrics): (value: numb
 /** These nodes are down, and the others have noticed it. */
 function without(down: readonly number[], nodes = 3): Story {
   return (node) => down.includes(node) ? DOWN : { keva_voters_reachable: nodes - down.length };
+}
+
+/** These nodes are no targets from the second minute on. */
+function vanishing(gone: readonly number[], nodes = 3): Story {
+  return (node, minute) =>
+    minute > 0 && (gone.includes(node) ? GONE : { keva_voters_reachable: nodes - gone.length });
 }
 
 /** n2 is drained in the first minute, and stopped in the second. */
@@ -105,7 +113,18 @@ const SCENARIOS: Record<string, Omit<Scenario, "name">> = {
     15,
     () => ({ [VOTERS]: 4 }),
   ),
-  "one voter of five is missing": quiet(20, () => ({ [VOTERS]: 5, keva_voters_reachable: 4 })),
+  "all pods vanish": fires("KevaClusterDown", 3, vanishing([1, 2, 3])),
+  "two pods of three vanish": fires("KevaNoQuorum", 2, vanishing([1, 2])),
+  "a drained pod of three vanishes": fires("KevaQuorumAtRisk", 16, afterDrain(vanishing([2]))),
+  "a drained pod of five vanishes": {
+    ...fires("KevaVoterMissing", 16, afterDrain(vanishing([2], 5))),
+    nodes: 5,
+  },
+  "a node of five is drained and off": { ...quiet(20, afterDrain(without([2], 5))), nodes: 5 },
+  "two pods of five leave the cluster": {
+    ...quiet(20, (node, minute) => minute > 0 && (node > 3 ? GONE : THREE_VOTERS)),
+    nodes: 5,
+  },
   "one voter of five is drained and off, and another is missing": fires(
     "KevaQuorumAtRisk",
     16,

@@ -22,6 +22,8 @@ export type Scenario = {
 };
 
 export const DOWN = { up: 0 };
+/** No target any more, like a pod without an address. */
+export const GONE = { up: undefined };
 export const VOTERS = 'keva_members{role="voter"}';
 
 /** In place of version 1, which healthy nodes have. */
@@ -104,7 +106,7 @@ function seriesOf(cluster: string, scenario: Scenario): unknown[] {
     const scrapes = Array.from({ length: minutes / stepMinutes + 1 }, (_, step): Metrics => {
       const minute = step * stepMinutes;
       const metrics = { ...healthy(node, { minute, nodes }), ...story(node, minute) };
-      return metrics["up"] === 0 ? DOWN : metrics;
+      return metrics["up"] === 1 ? metrics : { up: metrics["up"] };
     });
     const target = `job="keva",cluster="${cluster}",instance="n${node}:3801"`;
     return [...new Set(scrapes.flatMap(Object.keys))].map((name) => ({
