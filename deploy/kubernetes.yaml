@@ -27,6 +27,19 @@ spec:
     - { name: nodes, port: 3811, targetPort: nodes }
     - { name: replicas, port: 3821, targetPort: replicas }
 ---
+# This name exists while some pod is ready and not deleted. The hook preStop asks for it.
+apiVersion: v1
+kind: Service
+metadata:
+  name: keva-ready
+  labels:
+    app.kubernetes.io/name: keva
+spec:
+  clusterIP: None
+  selector: { app.kubernetes.io/name: keva }
+  ports:
+    - { name: replicas, port: 3821, targetPort: replicas }
+---
 # For clients: https://keva:3801
 apiVersion: v1
 kind: Service
@@ -45,6 +58,9 @@ metadata:
   name: keva
   labels:
     app.kubernetes.io/name: keva
+  # Tells the chart whether an upgrade replaces the pods.
+  annotations:
+    keva/pod-checksum: "1b07f5701d374129de35bec643ac5197224870f04ba8bbb9f028e11e9acfa33f"
 spec:
   # At least --size, which stays as it is when you scale.
   replicas: 3
@@ -61,8 +77,8 @@ spec:
       # The variables for the service "keva", such as KEVA_PORT, would be taken for settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      # The drain, and up to 20 seconds in which a replica beyond --size leaves the cluster.
-      terminationGracePeriodSeconds: 40
+      # How long preStop may wait for a pod that is down. Otherwise a stop takes seconds.
+      terminationGracePeriodSeconds: 86400
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -115,21 +131,38 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 43200
+            terminationGracePeriodSeconds: 40
           livenessProbe:
             httpGet: { scheme: HTTPS, port: clients, path: /livez }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+            # A process that hangs ignores SIGTERM.
+            terminationGracePeriodSeconds: 40
           readinessProbe:
             httpGet: { scheme: HTTPS, port: clients, path: /readyz }
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 2
-          # Waits until the other replicas have all data, but not for long: this one stops in any case.
+          # An update deletes a pod even while another is down, and ignores the disruption budget. So
+          # a deleted replica keeps voting while the others need it. It stops at once if it has no
+          # quorum anyway, if one or two voters can never spare it, or if no pod is left to serve.
           lifecycle:
             preStop:
               exec:
-                command: [keva, drain, --working-directory=/var/lib/keva/data, --timeout=8]
+                command:
+                  - sh
+                  - -c
+                  - |
+                      until said=$(keva drain --working-directory=/var/lib/keva/data --timeout=8 2>&1); do
+                        case $said in
+                          *" of "[12]" nodes "*) false ;;
+                          *"without keva-"*) getent hosts "keva-ready.$NAMESPACE.svc.cluster.local." ;;
+                          *) false ;;
+                        esac > /dev/null || { echo "$said" >&2; exit 1; }
+                        sleep 2
+                      done
+                      echo "$said"
           # All keys are in memory, and their quota follows from this limit: 1 GiB holds 390 MiB.
           # Without a limit, a replica would count on all the memory of its machine.
           resources:

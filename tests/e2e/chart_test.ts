@@ -117,6 +117,52 @@ clusterTest("chart: a release keeps its secret and size, and takes over from the
   await keepsSize(shop);
 });
 
+clusterTest("chart: an upgrade stops no second pod, and a correction reaches all pods", {
+  ...PATIENT,
+  nodes: 1,
+  needs: PROGRAMS,
+}, async ({ cluster }) => {
+  await using api = new ApiServer(cluster.directory);
+  const shop = await Namespace.start(api, cluster);
+  const upgrade = (values: string) =>
+    shop.shell(`helm upgrade --install keva ${CHART} --set ${values}`);
+  const tags = (expected: string) =>
+    until(`the tags ${expected}`, async () => {
+      const { items } = await shop.get("pods");
+      return items.map(({ spec }: Json) => spec.containers[0].image.split(":")[1]).join() ===
+        expected;
+    });
+  const commandsIn = (text: string) => text.match(/kubectl .*delete .*/g)?.join("\n") ?? "";
+
+  await upgrade("image.tag=wrong");
+  await tags("wrong,wrong,wrong");
+  const advice = commandsIn(await upgrade("image.tag=a"));
+  await tags("wrong,wrong,a");
+  assert.match(commandsIn(await upgrade("image.tag=a")), /found keva-0 keva-1$/);
+  await shop.shell(advice);
+  await tags("a,a,a");
+
+  // A wrong value stops at the first pod, and can be taken back.
+  await shop.report(true, "keva-0", "keva-1", "keva-2");
+  assert.equal(commandsIn(await upgrade("image.tag=wrong")), "");
+  await tags("a,a,wrong");
+  await upgrade("image.tag=a");
+  await tags("a,a,a");
+
+  await shop.report(false, "keva-0");
+  await shop.report(true, "keva-2");
+  const refusal = await upgrade("image.tag=b").then(() => "accepted", String);
+  assert.match(refusal, /would stop keva-2 while keva-0 is not ready/);
+  // What stops no pod is accepted.
+  assert.equal(commandsIn(await upgrade("image.tag=a,replicas=4")), "");
+  await tags("a,a,a,a");
+
+  // The change may be what keva-0 needs.
+  await shop.shell(commandsIn(refusal));
+  await shop.shell(commandsIn(await upgrade("image.tag=b,replicas=4")));
+  await tags("b,a,a,b");
+});
+
 /** Installs the chart, and runs the pods that the controller makes, with the secret of the release. */
 async function install(shop: Namespace, engine: Engine): Promise<[Pod, ...Pod[]]> {
   await shop.shell(`helm install store ${CHART}`);

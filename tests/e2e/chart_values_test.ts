@@ -113,3 +113,9 @@ testWith("chart: pods take labels, annotations and a priority class", [HELM], as
   assert.deepEqual([metadata.annotations.a, spec.priorityClassName], ["b", "high"]);
   assert.deepEqual(metadata.labels, { ...StatefulSet.spec.selector.matchLabels, team: "shop" });
 });
+
+testWith("chart: on OpenShift, the platform chooses user and groups", [HELM], async () => {
+  const { StatefulSet } = await render("keva", "--api-versions", "security.openshift.io/v1");
+  assert.doesNotMatch(JSON.stringify(StatefulSet), /runAsUser|runAsGroup|fsGroup/);
+  assert.equal(StatefulSet.spec.template.spec.securityContext.runAsNonRoot, true);
+});

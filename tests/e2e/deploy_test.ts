@@ -43,8 +43,10 @@ function forwardedTo(pod: string): { host: string; endpoint: string } {
 class StatefulSet {
   readonly #engine: Engine;
   readonly #pods = new Map<number, Pod>();
+  readonly #manifest: Json;
 
-  constructor(engine: Engine) {
+  constructor(engine: Engine, manifest: Json = SET) {
+    this.#manifest = manifest;
     this.#engine = engine;
   }
 
@@ -53,7 +55,9 @@ class StatefulSet {
   }
 
   async start(...ordinals: number[]): Promise<void> {
-    for (const at of ordinals) this.#pods.set(at, await Pod.start(this.#engine, podOf(SET, at)));
+    for (const at of ordinals) {
+      this.#pods.set(at, await Pod.start(this.#engine, podOf(this.#manifest, at)));
+    }
   }
 
   /** All at once, as with `podManagementPolicy: Parallel`. */
@@ -145,6 +149,22 @@ async function changeUnderLoad(engine: Engine, set: StatefulSet): Promise<string
   return writer.lines;
 }
 
+/** An update deletes the last pod, whatever the state of the others. */
+async function updateWhileOneIsDown(engine: Engine, set: StatefulSet): Promise<void> {
+  await set.end("kill", 0);
+  const { container } = set.pod(2);
+  const deleted = set.pod(2).delete();
+  await until("the hook to pause after a refused drain", () => {
+    assert.ok(container.process.isRunning, "keva-2 has stopped");
+    return container.exec(["pgrep", "-x", "sleep"]).catch(() => false);
+  });
+  await keva(engine, "put greeting again");
+  await set.start(0);
+  assert.match(await deleted, /keva-2 is safe to stop/);
+  await set.start(2);
+  await set.settled();
+}
+
 async function loseMajority(engine: Engine, set: StatefulSet): Promise<void> {
   // After this read, the replica whose volume is left has all writes.
   await keva(engine, "get greeting", forwardedTo("keva-2"));
@@ -186,6 +206,37 @@ testWith("kubernetes.yaml: replicas form a cluster, scale, move, and survive los
     await loseMajority(engine, set);
     await recover(engine, set);
     await assertStored(engine, acknowledged);
+  }));
+
+testWith("kubernetes.yaml: a deleted pod stays while others need it, unless all stop", [
+  ...ENGINE,
+  CURL,
+], () =>
+  Engine.run({ resolver: RESOLVER, family: "IPv4" }, async (engine) => {
+    for (const name of ["secret", "admin-token"]) writeSecret(engine, name);
+    const set = new StatefulSet(engine);
+    await startInAnyOrder(engine, set);
+    await set.settled();
+    await updateWhileOneIsDown(engine, set);
+    await set.end("delete", 0, 1, 2);
+  }));
+
+testWith("kubernetes.yaml: a cluster of two does not wait for a third pod", [
+  ...ENGINE,
+  CURL,
+], () =>
+  Engine.run({ resolver: RESOLVER, family: "IPv4" }, async (engine) => {
+    for (const name of ["secret", "admin-token"]) writeSecret(engine, name);
+    const set = new StatefulSet(
+      engine,
+      JSON.parse(JSON.stringify(SET).replace("size=3", "size=1")),
+    );
+    await set.start(0, 1);
+    await set.ready();
+    engine.write("ca.pem", await set.pod(0).container.exec(["cat", "data/ca.pem"]));
+    await set.settled();
+    await set.end("delete", 1);
+    await set.settled();
   }));
 
 testWith(

@@ -48,6 +48,13 @@ export class Namespace {
     return JSON.parse(await this.shell(`kubectl get ${what} -o json`));
   }
 
+  /** Reports the state of pods, as their kubelets would. */
+  async report(isReady: boolean, ...pods: string[]): Promise<void> {
+    const conditions = [{ type: "Ready", status: isReady ? "True" : "False" }];
+    const patch = JSON.stringify({ status: { phase: "Running", conditions } });
+    await this.shell(`kubectl patch pod ${pods.join(" ")} --subresource=status -p '${patch}'`);
+  }
+
   /** Waits until a StatefulSet has this many pods. */
   pods(name: string, count: number): Promise<Json[]> {
     return until(`${count} pods of ${name}`, async () => {

@@ -25,6 +25,13 @@
       {{- fail (printf "%s has %s, which cannot change; keep it, and set replicas to add pods" $name (trimPrefix "--" .)) }}
     {{- end }}
   {{- end }}
+  {{- /* Where the field maxUnavailable exists, Kubernetes itself waits for pods that are down. */}}
+  {{- $strategy := .spec.updateStrategy }}
+  {{- $isRash := and (eq $strategy.type "RollingUpdate") (not (dig "rollingUpdate" "maxUnavailable" "" $strategy)) }}
+  {{- $pods := include "keva.outdated" $ | fromJson }}
+  {{- if and $isRash $pods.isChanged $pods.stillDown }}
+    {{- fail (printf "this upgrade would stop %s while %s is not ready; repeat it when all pods are. If they need this upgrade to get ready, first run this, which leaves the pods running:\n  kubectl --namespace %s delete statefulset %s --cascade=orphan" $pods.next (first $pods.stillDown) $.Release.Namespace $name) }}
+  {{- end }}
 {{- else }}
   {{- /* The volumes outlast a release, and their members would miss those that are left out. */}}
   {{- $count := max $size $replicas }}

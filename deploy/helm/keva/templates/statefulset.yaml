@@ -4,6 +4,9 @@ kind: StatefulSet
 metadata:
   name: {{ $name }}
   {{- include "keva.metadata" . | nindent 2 }}
+  # Tells the chart whether an upgrade replaces the pods.
+  annotations:
+    keva/pod-checksum: {{ include "keva.pod" . | sha256sum | quote }}
 spec:
   # At least --size, which stays as it is when you scale.
   replicas: {{ include "keva.replicas" . }}
@@ -13,6 +16,28 @@ spec:
   selector:
     matchLabels: { {{ include "keva.selector" . }} }
   template:
+    {{- include "keva.pod" . }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+        {{- /*
+        A smaller size would stop members that the quorum needs. Kubernetes refuses changes to this
+        template, so the annotation also stops tools that cannot run the lookups of checks.yaml.
+        The size 3 has none, because the claims of kubernetes.yaml have none.
+        */}}
+        {{- if ne (int .Values.size) 3 }}
+        annotations: { keva/size: {{ quote .Values.size }} }
+        {{- end }}
+      spec:
+        {{- with .Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: { storage: {{ .Values.storage.size }} }
+
+{{- define "keva.pod" }}
+    {{- $name := include "keva.name" . }}
     metadata:
       labels: {{- merge (include "keva.selector" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
       {{- if or .Values.podAnnotations .Values.serviceAccount.annotations }}
@@ -37,13 +62,16 @@ spec:
       # The variables for the service "keva", such as KEVA_PORT, would be taken for settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      # The drain, and up to 20 seconds in which a replica beyond --size leaves the cluster.
-      terminationGracePeriodSeconds: 40
+      # How long preStop may wait for a pod that is down. Otherwise a stop takes seconds.
+      terminationGracePeriodSeconds: 86400
       securityContext:
         runAsNonRoot: true
+        {{- /* OpenShift assigns these from the range of the namespace, and refuses others. */}}
+        {{- if not (.Capabilities.APIVersions.Has "security.openshift.io/v1") }}
         runAsUser: 10001
         runAsGroup: 10001
         fsGroup: 10001
+        {{- end }}
         seccompProfile: { type: RuntimeDefault }
       affinity:
         podAntiAffinity:
@@ -122,21 +150,38 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 43200
+            terminationGracePeriodSeconds: 40
           livenessProbe:
             httpGet: { scheme: HTTPS, port: clients, path: /livez }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+            # A process that hangs ignores SIGTERM.
+            terminationGracePeriodSeconds: 40
           readinessProbe:
             httpGet: { scheme: HTTPS, port: clients, path: /readyz }
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 2
-          # Waits until the other replicas have all data, but not for long: this one stops in any case.
+          # An update deletes a pod even while another is down, and ignores the disruption budget. So
+          # a deleted replica keeps voting while the others need it. It stops at once if it has no
+          # quorum anyway, if one or two voters can never spare it, or if no pod is left to serve.
           lifecycle:
             preStop:
               exec:
-                command: [keva, drain, --working-directory=/var/lib/keva/data, --timeout=8]
+                command:
+                  - sh
+                  - -c
+                  - |
+                      until said=$(keva drain --working-directory=/var/lib/keva/data --timeout=8 2>&1); do
+                        case $said in
+                          *" of "[12]" nodes "*) false ;;
+                          *"without {{ $name }}-"*) getent hosts "{{ $name }}-ready.$NAMESPACE.svc.{{ .Values.clusterDomain }}." ;;
+                          *) false ;;
+                        esac > /dev/null || { echo "$said" >&2; exit 1; }
+                        sleep 2
+                      done
+                      echo "$said"
           # All keys are in memory, and their quota follows from this limit: 1 GiB holds 390 MiB.
           # Without a limit, a replica would count on all the memory of its machine.
           resources:
@@ -155,21 +200,4 @@ spec:
           # 0440, in a form that all versions of YAML read alike.
           secret: { secretName: {{ include "keva.secretName" . | quote }}, defaultMode: 288 }
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
-  volumeClaimTemplates:
-    - metadata:
-        name: data
-        {{- /*
-        A smaller size would stop members that the quorum needs. Kubernetes refuses changes to this
-        template, so the annotation also stops tools that cannot run the lookups of checks.yaml.
-        The size 3 has none, because the claims of kubernetes.yaml have none.
-        */}}
-        {{- if ne (int .Values.size) 3 }}
-        annotations: { keva/size: {{ quote .Values.size }} }
-        {{- end }}
-      spec:
-        {{- with .Values.storage.className }}
-        storageClassName: {{ quote . }}
-        {{- end }}
-        accessModes: [ReadWriteOnce]
-        resources:
-          requests: { storage: {{ .Values.storage.size }} }
+{{- end }}
