@@ -13,8 +13,9 @@ import { buildResponseHeader, numericMemberId } from "./responses.ts";
  * The etcd version that Keva reports, without a suffix. kubeadm needs at least 3.5.24, and Kubernetes
  * relies on progress requests of watches from 3.5.13 on. It tries RangeStream whatever the version.
  * With `RejectOldCluster`, the Go client refuses a server that is two minor versions behind it.
+ * The cluster version is that of the etcd with which the answers are compared.
  */
-export const VERSION = { etcdserver: "3.6.18", etcdcluster: "3.6.0" } as const;
+export const VERSION = { etcdserver: "3.6.18", etcdcluster: "3.5.0" } as const;
 
 /**
  * A starting Patroni waits until it gets the version, and exits if it cannot write soon afterwards.

@@ -83,7 +83,8 @@ export class MemberService {
     const refused = checkIdentity(access, caller) ?? this.#checkOutage();
     if (refused !== null) return err(refused);
     const sizeBytes = replica.state.usedBytes;
-    const status = replica.status();
+    // Only this form of the status has the quotas.
+    const { status } = replica.metrics();
     const { leader, commit, applied } = status;
     const quotaBytes = status.quotaBytes ?? status.ownQuotaBytes ?? 0;
     const { members } = replica.memberList();
