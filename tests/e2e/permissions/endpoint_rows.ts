@@ -314,6 +314,8 @@ function send(
     ":path": path.startsWith("/") ? path : endpoint.path + path,
     "authorization": `Bearer ${tokenOf(caller)}`,
     "content-type": endpoint.grpcType ? "application/grpc" : "application/json",
+    // The values of keys are no JSON.
+    "keva-keep-type": "false",
   }, { endStream: body === undefined });
   if (body !== undefined) staysOpen ? stream.write(body) : stream.end(body);
   const { promise, resolve, reject } = Promise.withResolvers<t.Answer>();
