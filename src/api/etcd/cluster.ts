@@ -64,7 +64,7 @@ export const status: UnaryHandler<messages.Empty, typeof messages.STATUS_RESPONS
 ) => {
   const overview = service.members.overview(caller);
   if (!overview.ok) return overview;
-  const { members, leader, commit, applied, sizeBytes, quotaBytes } = overview.value;
+  const { members, leader, commit, applied, sizeBytes } = overview.value;
   const { id, origin, term } = service.position;
   return ok({
     header: buildResponseHeader(service),
@@ -78,7 +78,7 @@ export const status: UnaryHandler<messages.Empty, typeof messages.STATUS_RESPONS
     dbSizeInUse: sizeBytes,
     isLearner: members.find((member) => member.id === id)?.role !== "voter",
     storageVersion: VERSION.etcdcluster,
-    dbSizeQuota: quotaBytes,
+    dbSizeQuota: service.members.quotaBytes,
     downgradeInfo: { enabled: false },
   });
 };

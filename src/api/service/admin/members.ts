@@ -40,7 +40,6 @@ type Server = { readonly id: string; readonly clientAddress: string; readonly is
 type Overview = Pick<MemberList, "members"> & Pick<NodeStatus, "leader" | "commit" | "applied"> & {
   /** The size of all items, as the quota counts it. */
   readonly sizeBytes: number;
-  readonly quotaBytes: number;
 };
 
 const INVALID_NAME = err(
@@ -83,12 +82,14 @@ export class MemberService {
     const refused = checkIdentity(access, caller) ?? this.#checkOutage();
     if (refused !== null) return err(refused);
     const sizeBytes = replica.state.usedBytes;
-    // Only this form of the status has the quotas.
-    const { status } = replica.metrics();
-    const { leader, commit, applied } = status;
-    const quotaBytes = status.quotaBytes ?? status.ownQuotaBytes ?? 0;
-    const { members } = replica.memberList();
-    return ok({ members, leader, commit, applied, sizeBytes, quotaBytes });
+    const { leader, commit, applied } = replica.status();
+    return ok({ members: replica.memberList().members, leader, commit, applied, sizeBytes });
+  }
+
+  /** The cluster's quota, or this node's own while there is little data. 0 if neither is known. */
+  get quotaBytes(): number {
+    const { status } = this.#options.replica.metrics();
+    return status.quotaBytes ?? status.ownQuotaBytes ?? 0;
   }
 
   /**
