@@ -193,12 +193,22 @@ async function recover(engine: Engine, set: StatefulSet): Promise<void> {
   await set.settled();
 }
 
+/** Runs `body` on an engine that has the secret of the manifest. */
+function inKubernetes(
+  family: "IPv4" | "IPv6",
+  body: (engine: Engine) => Promise<void>,
+): Promise<void> {
+  return Engine.run({ resolver: RESOLVER, family }, (engine) => {
+    for (const name of ["secret", "admin-token"]) writeSecret(engine, name);
+    return body(engine);
+  });
+}
+
 testWith("kubernetes.yaml: replicas form a cluster, scale, move, and survive lost volumes", [
   ...ENGINE,
   CURL,
 ], () =>
-  Engine.run({ resolver: RESOLVER, family: "IPv4" }, async (engine) => {
-    for (const name of ["secret", "admin-token"]) writeSecret(engine, name);
+  inKubernetes("IPv4", async (engine) => {
     const set = new StatefulSet(engine);
     await startInAnyOrder(engine, set);
     const acknowledged = await changeUnderLoad(engine, set);
@@ -212,8 +222,7 @@ testWith("kubernetes.yaml: a deleted pod stays while others need it, unless all 
   ...ENGINE,
   CURL,
 ], () =>
-  Engine.run({ resolver: RESOLVER, family: "IPv4" }, async (engine) => {
-    for (const name of ["secret", "admin-token"]) writeSecret(engine, name);
+  inKubernetes("IPv4", async (engine) => {
     const set = new StatefulSet(engine);
     await startInAnyOrder(engine, set);
     await set.settled();
@@ -225,8 +234,7 @@ testWith("kubernetes.yaml: a cluster of two does not wait for a third pod", [
   ...ENGINE,
   CURL,
 ], () =>
-  Engine.run({ resolver: RESOLVER, family: "IPv4" }, async (engine) => {
-    for (const name of ["secret", "admin-token"]) writeSecret(engine, name);
+  inKubernetes("IPv4", async (engine) => {
     const set = new StatefulSet(
       engine,
       JSON.parse(JSON.stringify(SET).replace("size=3", "size=1")),
@@ -243,8 +251,7 @@ testWith(
   "kubernetes.yaml: replicas form a cluster with IPv6 alone",
   [...ENGINE, CURL, IPV6],
   () =>
-    Engine.run({ resolver: RESOLVER, family: "IPv6" }, async (engine) => {
-      for (const name of ["secret", "admin-token"]) writeSecret(engine, name);
+    inKubernetes("IPv6", async (engine) => {
       const set = new StatefulSet(engine);
       await startInAnyOrder(engine, set);
       await set.settled();
