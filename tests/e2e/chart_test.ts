@@ -138,7 +138,7 @@ clusterTest("chart: an upgrade stops no second pod, and a correction reaches all
   await tags("wrong,wrong,wrong");
   const advice = commandsIn(await upgrade("image.tag=a"));
   await tags("wrong,wrong,a");
-  assert.match(commandsIn(await upgrade("image.tag=a")), /found keva-0 keva-1$/);
+  assert.match(commandsIn(await upgrade("image.tag=a")), /--wait=false .* keva-0 keva-1$/);
   await shop.shell(advice);
   await tags("a,a,a");
 
