@@ -197,5 +197,7 @@ clusterTest(
     await visit.button("Save").click();
     await visit.sees('unexpected "," in line 2, column 5');
     await visit.check("wrong-json");
+    await visit.close();
+    await client.close();
   },
 );
