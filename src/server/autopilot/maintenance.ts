@@ -84,7 +84,8 @@ export class Maintenance {
         if (problem === null) return log.info("this replica has left the cluster");
         reason = problem.reason;
         // A member loses its leader during its own removal, so that is no reason to give up.
-        if (this.node.leader !== null || problem.hasBegun) ledAt = clock.now();
+        if (problem.hasBegun) ledAt = Infinity;
+        else if (this.node.leader !== null) ledAt = Math.max(ledAt, clock.now());
       }
       await sleep(clock, RETRY_MS);
     }
