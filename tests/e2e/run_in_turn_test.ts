@@ -122,7 +122,7 @@ clusterTest("deleting a wrong override is a correction", { nodes: 1 }, async ({ 
   await using t = setting(cluster);
   await t.client.put("a/A", "1");
   const process = t.keva([
-    ..."run a/ b/ --one-at-a-time turns --settle 0".split(" "),
+    ..."run a/ b/ --optional b/ --one-at-a-time turns --settle 0".split(" "),
     "--ready",
     "test -e x",
     "--",
@@ -144,7 +144,10 @@ clusterTest("deleting the only override ends its halt", { nodes: 1 }, async ({ c
   await using t = setting(cluster);
   await Promise.all([t.client.put("a/A", "1"), t.client.put("b/A", "2")]);
   const flags = ["--one-at-a-time", "turns", "--settle", "0", "--ready", "test -e x"];
-  const process = t.keva(["run", "a/", "b/", ...flags, "--", "sh", "-c", SCRIPT], { ME: "x" });
+  const process = t.keva(
+    ["run", "a/", "b/", "--optional", "b", ...flags, "--", "sh", "-c", SCRIPT],
+    { ME: "x" },
+  );
   await process.line(/is ready/);
   await t.client.put("b/A", "wrong");
   await process.line(/ended with 3/);

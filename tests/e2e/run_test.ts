@@ -18,7 +18,17 @@ clusterTest("keva run passes on variables and the exit code", { nodes: 1 }, asyn
   });
   assert.equal((await process.end()).code, 7, process.text);
   assert.match(process.text, /start a b\n\$\(c\) --ttl/);
-  assert.equal((await t.keva(["run", "typo/", "--", "true"]).end()).code, 1);
+  for (
+    const [prefixes, code] of [
+      ["typo/", 1],
+      ["app/ typo/", 1],
+      ["app/ none/ --optional none", 0],
+      ["app/ --optional none/", 2],
+    ] as const
+  ) {
+    const { code: got } = await t.keva(["run", ...prefixes.split(" "), "--", "true"]).end();
+    assert.equal(got, code, prefixes);
+  }
   assert.equal((await t.keva(["run", "app/", "--", "no-such-program"]).end()).code, 127);
   await t.client.put("app/PATH", "/nowhere");
   const refused = t.keva(["run", "app/", "--register", "me=x", "--", "echo", "start"]);
@@ -100,8 +110,9 @@ clusterTest("keva run --restart restarts once for a batch", { nodes: 1 }, async 
 
   // No emptied prefix, ambiguous name or outage ends the program.
   await t.client.txn({ then: [{ op: "delete-range", prefix: "b/" }] });
-  await process.line(/all keys under b.* keeps their variables/);
+  await process.line(/keeps its variables: no key begins with b/);
   await t.client.put("a/B", "4");
+  await t.client.put("b/C", "2");
   await process.line(/start 2 4 2/);
   const count = starts(process).length;
   await t.client.txn({ then: ["a/x-y", "a/x/y"].map((key) => ({ op: "put", key, value: "" })) });

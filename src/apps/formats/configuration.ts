@@ -12,6 +12,7 @@ import {
   utf8,
 } from "../../base/mod.ts";
 import {
+  isPlaceholder,
   keptType,
   kindOf,
   type StrictKind,
@@ -87,9 +88,9 @@ export async function readImportSource(
         if (!treeFormat) return retyped(stored, item);
         if (exportsAlike(treeFormat, nameOf(item.key), [stored, item])) return stored;
         checkBareWord(stored, item);
-        if (prune) return item;
-        if (hasAllOf(stored, item)) return stored;
-        checkMembersKept(stored, item);
+        if (!prune && hasAllOf(stored, item)) return stored;
+        checkValueGiven(stored, item);
+        if (!prune) checkMembersKept(stored, item);
         return item;
       },
       ...prune
@@ -121,6 +122,15 @@ function checkBareWord(stored: TypedBytes, item: SourceItem): void {
   if (kind && kind !== "null" && kind !== "string") {
     throw mismatch(item, kind, "correct it, or put it in quotes");
   }
+}
+
+/** YAML reads `debug:` as null, but the value may have been forgotten, or a variable was unset. */
+function checkValueGiven(stored: TypedBytes, item: SourceItem): void {
+  if (item.value.length > 0 || kindOf(item) !== "null" || isPlaceholder(stored)) return;
+  throw new CommandError(
+    `${item.place}: ${printedKey(item.key)} would lose its value, because the file has none; ` +
+      'write one, or null or ""\nnothing was stored',
+  );
 }
 
 /** A mapping in one key is replaced as a whole, so a file with only some members would lose the rest. */

@@ -1,6 +1,7 @@
 /** The variables that the keys under some prefixes give, now and after changes. */
 
 import {
+  bytesEqual,
   bytesText,
   CommandError,
   EMPTY,
@@ -13,7 +14,6 @@ import { isLockKey } from "../../model/mod.ts";
 import { coversPrefix, type KevaClient, KevaError, overlapsPrefix } from "../../client/mod.ts";
 import { allKeysText, type App, failUnlessAccepted, forbidden } from "../common/mod.ts";
 import { BATCH_MS_MAX, batchesOf, QUIET_MS } from "./batches.ts";
-import { wasLastKeyDeletedAlone } from "./emptied_prefix.ts";
 import {
   changedNames,
   keyVariables,
@@ -41,6 +41,8 @@ type ReadOptions = { readonly revision: number; readonly signal: AbortSignal };
 export type KeyEnvironmentOptions = VariableOptions & {
   readonly client: KevaClient;
   readonly prefixes: readonly Uint8Array[];
+  /** The prefixes that may be without keys. */
+  readonly optional: readonly Uint8Array[];
   readonly partial?: true | undefined;
   /** Whether `keva run` itself writes this key, which then is no variable. */
   readonly isOwn: (key: Uint8Array) => boolean;
@@ -49,12 +51,6 @@ export type KeyEnvironmentOptions = VariableOptions & {
 export class KeyEnvironment {
   readonly #app: App;
   readonly #options: KeyEnvironmentOptions;
-  /** The warnings of the last read, which are not repeated. */
-  #warnings = new Set<string>();
-  /** Whether each prefix had keys when the program first worked. One that had none is optional. */
-  #hadKeys: readonly boolean[] | undefined;
-  /** The items with which the program last worked. */
-  #working: readonly PrefixItems[] = [];
   /** The last reading, and the last revision that was read, which may have given no variables. */
   #latest: Reading = { variables: new Map(), revision: 0, sources: [] };
   #revision = 0;
@@ -72,7 +68,7 @@ export class KeyEnvironment {
       for (const prefix of this.#options.prefixes) {
         all.push(await this.#itemsUnder(prefix, { revision, signal }));
       }
-      [this.#latest, this.#revision] = [await this.#readingOf(all, { revision, signal }), revision];
+      [this.#latest, this.#revision] = [this.#readingOf(all, revision), revision];
       return this.#latest;
     } catch (error) {
       // The next watch begins after this revision, so a read that was cut short must not count.
@@ -116,7 +112,7 @@ export class KeyEnvironment {
       const isNamed = prefixes.has(source.prefix.toHex());
       all.push(isNamed ? await this.#itemsUnder(source.prefix, { revision, signal }) : source);
     }
-    return await this.#readingOf(all, { revision, signal });
+    return this.#readingOf(all, revision);
   }
 
   /**
@@ -137,45 +133,18 @@ export class KeyEnvironment {
     }
   }
 
-  async #readingOf(all: PrefixItems[], options: ReadOptions): Promise<Reading> {
-    const kept: string[] = [];
-    for (const [at, { prefix, items }] of all.entries()) {
-      if (items.length > 0 || !this.#hadKeys?.[at]) continue;
-      if (await this.#isPlainDeletion(at, options)) continue;
-      all[at] = this.#working[at] as PrefixItems;
-      kept.push(
-        `all keys under ${printedKey(prefix)} are gone, so the program keeps ` +
-          "their variables; restore them all at once with keva revert, or start keva run again " +
-          "to drop them",
+  /** An empty prefix is misspelled or wiped, and the program would get the defaults in its place. */
+  #readingOf(sources: PrefixItems[], revision: number): Reading {
+    const empty = sources.find(({ prefix, items }) =>
+      items.length === 0 && !this.#options.optional.some((one) => bytesEqual(one, prefix))
+    );
+    if (empty) {
+      throw new CommandError(
+        `no key begins with ${printedKey(empty.prefix)}; check the prefix, restore its keys, ` +
+          "or name it with --optional if it may be empty",
       );
     }
-    const empty = all.filter(({ items }) => items.length === 0)
-      .map(({ prefix }) => `no key begins with ${printedKey(prefix)}`);
-    if (all.length > 0 && empty.length === all.length) {
-      throw new CommandError(`${empty.join("\n")}; check the prefix`);
-    }
-    const variables = keyVariables(all, this.#options);
-    this.#warnOnce([...kept, ...empty]);
-    return { variables, revision: options.revision, sources: all };
-  }
-
-  /** Whether an empty prefix should lose its variables, as after the last override of a host. */
-  async #isPlainDeletion(at: number, options: ReadOptions): Promise<boolean> {
-    const { prefix, items } = this.#working[at] as PrefixItems;
-    if (items.length === 0) return true;
-    const { client, isOwn } = this.#options;
-    // A read during the program's first start may have found the prefix empty already.
-    const since = this.#latest.sources[at]?.items.length ? this.#latest.revision : 0;
-    if (!await wasLastKeyDeletedAlone(client, { ...options, prefix, isOwn, since })) return false;
-    // The answer has to outlast the history.
-    this.#working = this.#working.with(at, { prefix, items: [] });
-    return true;
-  }
-
-  /** Call it when the program works with a reading. */
-  accept({ sources }: Reading): void {
-    this.#hadKeys ??= sources.map(({ items }) => items.length > 0);
-    this.#working = sources;
+    return { variables: keyVariables(sources, this.#options), revision, sources };
   }
 
   /** Resolves with the new variables once a batch of changes has made them differ from `current`. */
@@ -241,10 +210,5 @@ export class KeyEnvironment {
       }
       return;
     }
-  }
-
-  #warnOnce(warnings: readonly string[]): void {
-    for (const text of warnings) if (!this.#warnings.has(text)) this.#app.warn(text);
-    this.#warnings = new Set(warnings);
   }
 }

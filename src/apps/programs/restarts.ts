@@ -30,7 +30,6 @@ export async function restartAtOnce(
   { supervisor, environment, first, signal }: Options,
 ): Promise<never> {
   for (let good = first;;) {
-    environment.accept(good);
     await supervisor.start(good.variables);
     const next = await environment.changedFrom(good, signal);
     printRestart(app, { good, next });
@@ -105,7 +104,6 @@ export class RestartsInTurn {
       return await this.#persist(() => group.reportDown(`has failed: ${failure}`, signal));
     }
     [this.#good, this.#retrySeconds] = [reading, RETRY_SECONDS.max];
-    this.#options.environment.accept(reading);
     await register();
     await this.#persist(() => group.reportReady(reading, signal));
     this.#app.notice("the program is ready");

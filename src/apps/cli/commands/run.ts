@@ -39,8 +39,8 @@ const SETTLE_SECONDS = 5;
 const EPILOGUE = `
 Under app/, the key app/PORT becomes PORT, and app/db/url becomes DB_URL. Keys override the
 variables that are set already, and later prefixes override earlier ones. COMMAND gets all keys, or
-is not started. Variables that change what a program runs or trusts, such as PATH, LD_PRELOAD and
-NODE_OPTIONS, need --allow.
+is not started, and each prefix needs a key. Variables that change what a program runs or trusts,
+such as PATH, LD_PRELOAD and NODE_OPTIONS, need --allow.
 
 Signals are passed on to COMMAND, except those that its terminal sends, such as Ctrl-C. When COMMAND
 has ended, or --grace after its SIGTERM, its other processes get SIGTERM. Keva ends in the way that
@@ -64,6 +64,7 @@ export function runCommand(context: Context) {
     .argument("[prefix...]", "a slash is added to a prefix that ends in a letter or digit")
     .addOption(allKeysOption())
     .addOption(partialOption())
+    .addOption(repeatableOption("--optional <prefix>", "one of the prefixes, which may be empty"))
     .option("--restart", "restart COMMAND once for each batch of changes to its variables")
     .option("--one-at-a-time <name>", "like --restart, but in turn with the instances of this name")
     .option("--ready <line>", "a shell command that succeeds once COMMAND is ready")
@@ -105,8 +106,8 @@ export function runCommand(context: Context) {
     .action(async (words, options, parsed) => {
       const dashes = context.args.indexOf("--");
       const command = dashes === -1 ? [] : context.args.slice(dashes + 1);
-      const prefixes = words.slice(0, words.length - command.length)
-        .map((text) => asFolder(parsePrefix(text, {})));
+      const prefixes = words.slice(0, words.length - command.length).map(folderOf);
+      const optional = options.optional.map(folderOf);
       for (const prefix of prefixes) checkPrefixGiven(prefix, options);
       const { register, oneAtATime, restart = oneAtATime !== undefined } = options;
       if (!command[0]) {
@@ -116,6 +117,11 @@ export function runCommand(context: Context) {
       }
       if (prefixes.length === 0 && (restart || !register)) {
         throw usageError("name the prefix of the program's keys before --");
+      }
+      if (!optional.every((one) => prefixes.some((prefix) => bytesEqual(one, prefix)))) {
+        throw usageError(
+          "--optional repeats one of the prefixes, as in: keva run app/ host1/ --optional host1/",
+        );
       }
       const isGiven = (name: string) => parsed.getOptionValueSource(name) === "cli";
       if (oneAtATime === undefined && ["ready", "readyWithin", "settle"].some(isGiven)) {
@@ -127,7 +133,7 @@ export function runCommand(context: Context) {
       if (oneAtATime?.startsWith("--")) {
         throw usageError("give --one-at-a-time a name, such as restarts/shop");
       }
-      const folder = oneAtATime && asFolder(parsePrefix(oneAtATime, {}));
+      const folder = oneAtATime && folderOf(oneAtATime);
       const own = register && { key: parseKey(register.key, {}), value: register.value };
       if (!context.findProgram(command)) {
         throw cannotRunError(command, { isMissing: true, reason: "" });
@@ -146,6 +152,7 @@ export function runCommand(context: Context) {
         ...options,
         client,
         prefixes,
+        optional,
         isOwn,
         allow,
       });
@@ -168,6 +175,10 @@ export function runCommand(context: Context) {
       });
       if (ending.exitCode !== 0) throw new QuietExit(ending.exitCode, ending.signal);
     });
+}
+
+function folderOf(text: string): Uint8Array {
+  return asFolder(parsePrefix(text, {}));
 }
 
 function registered(text: string, previous: unknown): { key: string; value: string } {

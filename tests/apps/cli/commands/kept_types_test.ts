@@ -232,6 +232,18 @@ test("in YAML, only quotes turn a setting into a string", async (t) => {
   assert.deepEqual(await t.stored(), { "p/a": "auto", "p/b": "word" });
 });
 
+test("in YAML, a forgotten value replaces no stored one", async (t) => {
+  const load = (stdin: string, flags = "") =>
+    t.keva(`import --prefix p --format yaml${flags}`, { stdin });
+  await load("a: true\nb: secret\nc:");
+  for (const [text, flags] of [["a:", ""], ["b:", ""], ["a: true\nb:", " --prune"]] as const) {
+    assert.match((await load(text, flags)).stderr, /p.[ab] would lose its value/);
+  }
+  assert.deepEqual(await t.stored(), { "p/a": "true", "p/b": "secret", "p/c": "" });
+  assert.equal((await load("a: null\nb: ''\nc:")).exit, 0);
+  assert.deepEqual(await t.stored(), { "p/a": "null", "p/b": "", "p/c": "" });
+});
+
 const PARSERS = {
   json: { write: (value: object) => JSON.stringify(value, null, 1), read: JSON.parse },
   yaml: {

@@ -25,6 +25,7 @@ async function restartedWith(later: (ms: number) => string): Promise<string | un
   const environment = new KeyEnvironment(appOf(context), {
     client,
     prefixes,
+    optional: [],
     allow: [],
     isOwn: () => false,
   });
@@ -74,7 +75,6 @@ Deno.test("during a halt, variables are read only after a batch has ended", asyn
   const [first, wrong] = ["1", "wrong"].map((A) => ({ variables: new Map([["A", A]]) }));
   let [reads, polls] = [0, 0];
   const environment = {
-    accept: () => {},
     readAfterPause: () => (reads++, Promise.resolve(wrong)),
     changedFrom: (current: unknown, signal: AbortSignal) =>
       current === first
@@ -105,11 +105,8 @@ Deno.test("during a halt, variables are read only after a batch has ended", asyn
   await assert.rejects(running);
 });
 
-/**
- * The prefixes a/ and b/ of a cluster in which `itemsAt` gives the values of each revision, and
- * revisions are `gapMs` apart.
- */
-function fakeEnvironment(itemsAt: (revision: number) => Record<string, string>, gapMs = 0) {
+/** The prefixes a/ and b/ of a cluster in which `itemsAt` gives the values of each revision. */
+function fakeEnvironment(itemsAt: (revision: number) => Record<string, string>) {
   const [given, clock] = [world().context, new VirtualClock()];
   const state = { revision: 1, watchedFrom: 0 };
   const client = {
@@ -118,21 +115,13 @@ function fakeEnvironment(itemsAt: (revision: number) => Record<string, string>, 
       Object.entries(itemsAt(revision))
         .map(([key, value]) => ({ key: utf8(key), value: utf8(value), revision }))
         .filter(({ key }) => key[0] === prefix[0]),
-    get: () => Promise.resolve(null),
-    *history() {
-      for (let revision = state.revision; revision > 1; revision--) {
-        for (const key of Object.keys(itemsAt(revision - 1))) {
-          if (key in itemsAt(revision)) continue;
-          yield { kind: "delete", key: utf8(key), revision, timeMs: revision * gapMs };
-        }
-      }
-    },
     async *watch({ from }: { from: number }) {
       state.watchedFrom = from;
       yield* [];
     },
   } as unknown as KevaClient;
-  const options = { client, prefixes: [utf8("a/"), utf8("b/")], allow: [], isOwn: () => false };
+  const prefixes = [utf8("a/"), utf8("b/")];
+  const options = { client, prefixes, optional: [utf8("b/")], allow: [], isOwn: () => false };
   const context = { ...given, ports: { ...given.ports, clock } };
   const { signal } = new AbortController();
   return { environment: new KeyEnvironment(appOf(context), options), state, clock, signal };
@@ -195,42 +184,12 @@ Deno.test("writes of unchanged values keep a batch open too", async () => {
   assert.deepEqual([...next.variables.values()], ["new", "new"]);
 });
 
-Deno.test("instances agree on an emptied prefix, whenever they read", async () => {
-  const overrides = [{}, { "b/X": "own", "b/Y": "own" }, { "b/Y": "own" }, {}, {}];
-  for (const [gapMs, wanted] of [[3_000, "shared"], [100, "own"]] as const) {
-    for (const readsAt of [[3, 4], [2, 3, 4]]) {
-      const { environment, state, signal } = fakeEnvironment(
-        (at) => ({ "a/X": "shared", "a/Y": "shared", ...overrides[at] }),
-        gapMs,
-      );
-      environment.accept(await environment.read(signal));
-      for (state.revision of readsAt) {
-        const values = [...(await environment.read(signal)).variables.values()];
-        if (state.revision > 2) assert.deepEqual(values, [wanted, wanted], `${gapMs} ${readsAt}`);
-      }
-    }
-  }
-});
-
-Deno.test("a key that an instance has never read counts as the last one", async () => {
-  const overrides = [{}, { "b/X": "own", "b/Y": "own" }, { "b/Z": "own" }, {}];
-  const { environment, state, signal } = fakeEnvironment(
-    (at) => ({ "a/X": "shared", ...overrides[at] }),
-    3_000,
-  );
-  environment.accept(await environment.read(signal));
-  state.revision = 3;
-  assert.equal((await environment.read(signal)).variables.get("X"), "shared");
-});
-
-Deno.test("a prefix that is wiped during the first start keeps its variables", async () => {
-  const { environment, state, signal } = fakeEnvironment((at) => ({
-    "a/X": "shared",
-    ...at === 1 && { "b/X": "own", "b/Y": "own" },
-  }));
-  const first = await environment.read(signal);
-  state.revision = 2;
-  await environment.read(signal);
-  environment.accept(first);
+Deno.test("only an optional prefix may be without keys", async () => {
+  const states = [{}, { "a/X": "shared", "b/X": "own" }, { "a/X": "shared" }, { "b/X": "own" }];
+  const { environment, state, signal } = fakeEnvironment((at) => states[at]!);
   assert.equal((await environment.read(signal)).variables.get("X"), "own");
+  state.revision = 2;
+  assert.equal((await environment.read(signal)).variables.get("X"), "shared");
+  state.revision = 3;
+  await assert.rejects(environment.read(signal), /no key begins with a\/; .* --optional/);
 });
