@@ -211,7 +211,7 @@ export class KevaClient extends Administration {
     const answer = await this.#write("PUT", key, {
       headers: {
         "content-type": contentType,
-        "keva-keep-type": String(options.contentType === undefined && usualType !== JSON_TYPE),
+        "keva-keep-type": String(options.contentType === undefined),
         ...expiry(options),
         ...conditions(options),
       },

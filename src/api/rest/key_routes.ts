@@ -76,6 +76,7 @@ const NOT_JSON = refusal(
   "bodyInvalid",
   "The body is not the JSON that its Content-Type says; correct it, or name another type.",
 );
+const KEEP_TYPE_INVALID = refusal("parameterInvalid", "Keva-Keep-Type must be true or false.");
 const done = { done: z.literal("true"), revision: z.int().min(0) };
 const writeErrors = [
   ...[...KEY_ERRORS, ...IDEMPOTENCY_ERRORS, ...WRITE_ERRORS],
@@ -194,9 +195,17 @@ async function putKey(
   const keeps = keepType.parse(parameters, "keepType", service);
   if (!keeps.ok) return problemResponse(keeps.error);
   const contentType = request.header("content-type") ?? "";
-  if (isFalseJson(request, contentType)) return problemResponse(NOT_JSON);
+  const header = request.header("keva-keep-type")?.toLowerCase();
+  if (header !== undefined && header !== "true" && header !== "false") {
+    return problemResponse(KEEP_TYPE_INVALID);
+  }
   const { body: value, bodyRoomBytes: valueRoomBytes } = request;
-  const isNamed = keeps.value === "false" && namesType(request, contentType);
+  // A copy of an item must keep its type whatever its value, and says so by the header.
+  if (header === undefined && isJsonType(contentType) && !kindOf({ value, contentType })) {
+    return problemResponse(NOT_JSON);
+  }
+  const isNamed = keeps.value === "false" &&
+    (header === undefined ? !isDefaultType(contentType) : header === "false");
   const keepsType = isNamed ? undefined : "always" as const;
   const put = { key, value, valueRoomBytes, contentType, keepsType, ...lifetime.value };
   const answer = await service.put(caller, put, options.value);
@@ -206,18 +215,10 @@ async function putKey(
   return written(answer.value, body, true);
 }
 
-/** A copy of an item must keep its type whatever its value, and says so by the header. */
-function isFalseJson(request: Request, contentType: string): boolean {
-  return isJsonType(contentType) && request.header("keva-keep-type") === null &&
-    kindOf({ value: request.body, contentType }) === undefined;
-}
-
-/** Without the header, no type counts that curl or `fetch` sends by itself. */
-function namesType(request: Request, contentType: string): boolean {
-  const keeps = request.header("keva-keep-type");
-  if (keeps !== null) return keeps !== "true";
-  return contentType !== "" && !contentType.startsWith("application/x-www-form-urlencoded") &&
-    contentType !== "text/plain;charset=UTF-8";
+/** Whether curl or `fetch` sends this type by itself. */
+function isDefaultType(contentType: string): boolean {
+  return contentType === "" || contentType.startsWith("application/x-www-form-urlencoded") ||
+    contentType === "text/plain;charset=UTF-8";
 }
 
 async function deleteKey(

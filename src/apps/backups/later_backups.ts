@@ -9,11 +9,11 @@ import {
   listFiles,
   newestRecords,
   parseBackupName,
-  pathInStore,
   readBackup,
   readBackupTrailer,
   type RecordsAt,
   RecordSet,
+  sourceInStore,
   splitLocation,
   unpackBackup,
 } from "../../storage/backup/mod.ts";
@@ -159,7 +159,7 @@ async function clustersOfUnnamed(
   for (const file of files) {
     const end = await readBackupTrailer(store.read(file), hash);
     if (end.ok ? end.value.mayBePipe : !end.error.isArchived) continue;
-    const source = unpack({ path: pathInStore(store, file), chunks: store.read(file) });
+    const source = unpack(sourceInStore(store, file));
     const read = await readBackup(source, ({ head }) => Promise.resolve(ok(head)), hash);
     // Any other unreadable file may be a later backup of this cluster, so it stops the restore.
     if (!read.ok && read.error.isDamaged) continue;

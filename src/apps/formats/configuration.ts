@@ -12,7 +12,6 @@ import {
   utf8,
 } from "../../base/mod.ts";
 import {
-  isPlaceholder,
   keptType,
   kindOf,
   type StrictKind,
@@ -21,7 +20,7 @@ import {
 } from "../../model/mod.ts";
 import { isHidden, readDirectory } from "./directory.ts";
 import { readDocker, writeDocker } from "./docker.ts";
-import type { Entry, LoseInLine, WriteOptions } from "./entry.ts";
+import { type Entry, type LoseInLine, nameUnder, type WriteOptions } from "./entry.ts";
 import { readEnv, writeEnv } from "./env.ts";
 import type { ConfigurationFormat } from "./format_names.ts";
 import type { ImportSource, SourceItem } from "./import_changes.ts";
@@ -33,7 +32,7 @@ import { exportsAlike, readNested, TREE_FORMATS, writeNested } from "./nested.ts
 import { type FileOptions, FormatError, type TreeFormat } from "./tree.ts";
 import { variableValue } from "./variable_value.ts";
 import type { App } from "../common/mod.ts";
-import { droppedMember, hasAllOf } from "./whole_mappings.ts";
+import { droppedMember, hasAllOf, omitsValueOf } from "./whole_mappings.ts";
 
 /** What copying from a web page or a chat leaves in a line, and parsers do not name. */
 const PASTED = [
@@ -64,7 +63,7 @@ export async function readImportSource(
   const { file = "standard input", format, prefix, losses, hidden, prune } = options;
   const treeFormat = (TREE_FORMATS as Record<string, TreeFormat>)[format];
   const placeOf = (line: number | undefined) => line === undefined ? file : `${file}, line ${line}`;
-  const nameOf = (key: Uint8Array) => new TextDecoder().decode(key.subarray(prefix.length));
+  const nameOf = (key: Uint8Array) => nameUnder(prefix, key);
   const itemOf = ({ name, line, ...stored }: Entry): SourceItem => {
     const key = concat([prefix, utf8(name)]);
     if (!name.isWellFormed()) throw new FormatError(line, "the name has only half of a character");
@@ -89,7 +88,14 @@ export async function readImportSource(
         if (exportsAlike(treeFormat, nameOf(item.key), [stored, item])) return stored;
         checkBareWord(stored, item);
         if (!prune && hasAllOf(stored, item)) return stored;
-        checkValueGiven(stored, item);
+        if (item.tree && omitsValueOf(stored, item.tree)) {
+          losses.add(
+            `${item.place}: ${
+              printedKey(item.key)
+            } would lose a value, because the file has none ` +
+              'in its place; write one, or null or ""',
+          );
+        }
         if (!prune) checkMembersKept(stored, item);
         return item;
       },
@@ -122,15 +128,6 @@ function checkBareWord(stored: TypedBytes, item: SourceItem): void {
   if (kind && kind !== "null" && kind !== "string") {
     throw mismatch(item, kind, "correct it, or put it in quotes");
   }
-}
-
-/** YAML reads `debug:` as null, but the value may have been forgotten, or a variable was unset. */
-function checkValueGiven(stored: TypedBytes, item: SourceItem): void {
-  if (item.value.length > 0 || kindOf(item) !== "null" || isPlaceholder(stored)) return;
-  throw new CommandError(
-    `${item.place}: ${printedKey(item.key)} would lose its value, because the file has none; ` +
-      'write one, or null or ""\nnothing was stored',
-  );
 }
 
 /** A mapping in one key is replaced as a whole, so a file with only some members would lose the rest. */

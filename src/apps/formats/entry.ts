@@ -1,7 +1,7 @@
 /** What every format reads and writes: values with names that are relative to a prefix. */
 
 import { CommandError, fromUtf8, printedKey, utf8 } from "../../base/mod.ts";
-import type { TypedBytes } from "../../model/mod.ts";
+import type { Tree, TypedBytes } from "../../model/mod.ts";
 
 export const TEXT_TYPE = "text/plain; charset=utf-8";
 
@@ -11,6 +11,8 @@ export type Entry = TypedBytes & {
   readonly line?: number | undefined;
   /** It is a string of YAML without quotes, or a word such as `off` that programs get as one. */
   readonly isBareWord?: boolean;
+  /** The value as a file of JSON, YAML or TOML spells it. */
+  readonly tree?: Tree;
 };
 
 /** Reports something in a file that may not arrive as its author meant it. */
@@ -24,6 +26,10 @@ export type WriteOptions = {
   /** A folder with the names 0, 1 and so on becomes a list. */
   readonly numberedLists?: true | undefined;
 };
+
+export function nameUnder(prefix: Uint8Array, key: Uint8Array): string {
+  return new TextDecoder().decode(key.subarray(prefix.length));
+}
 
 /** The value as text. Throws {@link CommandError} if it is binary. */
 export function textOf({ name, value }: Pick<Entry, "name" | "value">): string {

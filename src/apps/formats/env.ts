@@ -35,7 +35,7 @@ const REST_OF_LINE = /([^\n]*)\n?/y;
 const WINDOWS_PATH = /^([a-z]:|\.\.?|%\w+%|\\)\\/i;
 const ESCAPES: Readonly<Record<string, string>> = { n: "\n", r: "\r" };
 const ESCAPES_DIFFER =
-  "needs escapes, on which shells, Node and dotenv disagree; --format docker needs none";
+  "needs escapes, on which shells, Node and dotenv disagree; --format json can hold it";
 export const HAS_ZERO = "has a zero byte, which no variable can hold";
 
 /** Throws {@link FormatError}. */

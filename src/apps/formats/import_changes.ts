@@ -1,7 +1,7 @@
 /** Compares a source with the stored keys. */
 
 import { bytesEqual, latin1Text, limits, successor } from "../../base/mod.ts";
-import { isPlaceholder, kindOf, type TypedBytes } from "../../model/mod.ts";
+import { isPlaceholder, kindOf, type Tree, type TypedBytes } from "../../model/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import { failIfPartial } from "../common/mod.ts";
 
@@ -11,6 +11,7 @@ export type SourceItem = TypedBytes & {
   /** Its content type is only a default. */
   readonly isUntyped: boolean;
   readonly isBareWord?: boolean;
+  readonly tree?: Tree;
   readonly lease?: string | undefined;
   readonly expiresMs?: number | undefined;
 };

@@ -3,6 +3,7 @@
 import { printedKey } from "../../base/mod.ts";
 import { isPlaceholder, jsonOfStored } from "../../model/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
+import { nameUnder } from "./entry.ts";
 import type { Difference } from "./import_changes.ts";
 import { variableName } from "./variable_name.ts";
 import { foldersOf } from "./folders.ts";
@@ -16,7 +17,7 @@ export async function clashesOf(
   { changes, unchanged }: Difference,
   prefix: Uint8Array,
 ): Promise<string[]> {
-  const nameOf = (key: Uint8Array) => new TextDecoder().decode(key.subarray(prefix.length));
+  const nameOf = (key: Uint8Array) => nameUnder(prefix, key);
   const added = changes.flatMap(({ item, exists, replacesPlaceholder }) =>
     item && (!exists || replacesPlaceholder) ? item : []
   );

@@ -7,7 +7,7 @@
 
 export { resolvePath } from "./directory.ts";
 export { dotnetId, dotnetVariables } from "./dotnet.ts";
-export { TEXT_TYPE } from "./entry.ts";
+export { nameUnder, TEXT_TYPE } from "./entry.ts";
 export { ImportItemParser, ITEM_ENCODINGS, type ItemEncoding } from "./foreign_items.ts";
 export { type Format, formatNamed, formatOfFile, FORMATS } from "./format_names.ts";
 export { type Change, compare, type ImportSource, type SourceItem } from "./import_changes.ts";

@@ -66,7 +66,7 @@ export function readNested(
     const isBareWord = value.kind === "string"
       ? value.isBare === true
       : "text" in value && literalOf(value.text, format.syntax)?.kind === "unclear";
-    const entry = { name, line, isBareWord, ...storedValue(format, value, line) };
+    const entry = { name, line, isBareWord, tree: value, ...storedValue(format, value, line) };
     entries.set(name, entry);
     if (!("text" in value) && !kindOf(entry)) {
       lose(line, `${name} is too long, and would be a string`);

@@ -1,4 +1,4 @@
-/** Compares a mapping that is stored in one key with the value that a file has for it. */
+/** Compares a mapping or list that is stored in one key with the value that a file has for it. */
 
 import { literalOf, type Mapping, type Tree, type TypedBytes } from "../../model/mod.ts";
 import { typedValue } from "./nested.ts";
@@ -31,6 +31,27 @@ function lackedBy(after: Tree | undefined, before: Tree | undefined): string | u
   return before.members.entries().map(([name, { value }]) =>
     members.has(name) ? lackedBy(members.get(name)?.value, value) : name
   ).find((name) => name !== undefined);
+}
+
+/**
+ * Whether `next` has nothing at a place where `stored` has a value. YAML reads `debug:` as null, but
+ * the value may have been forgotten, or a variable of a template was not set.
+ */
+export function omitsValueOf(stored: TypedBytes, next: Tree): boolean {
+  return omits(next, typedValue(stored)?.tree ?? { kind: "string", text: "" });
+}
+
+function omits(after: Tree, before: Tree | undefined): boolean {
+  if (after.kind === "list" && before?.kind === "list") {
+    return after.items.some((item, at) => omits(item, before.items[at]));
+  }
+  if (after.kind === "mapping" && before?.kind === "mapping") {
+    return after.members.entries().some(([name, { value }]) =>
+      omits(value, before.members.get(name)?.value)
+    );
+  }
+  return after.kind === "literal" && after.text === "" && before !== undefined &&
+    membersOf(before)?.size !== 0;
 }
 
 /** Null counts as a mapping without members. */

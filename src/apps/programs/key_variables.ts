@@ -9,9 +9,11 @@ import {
   printedKey,
   utf8,
 } from "../../base/mod.ts";
+import { isPlaceholder } from "../../model/mod.ts";
 import {
   dotnetId,
   dotnetVariables,
+  nameUnder,
   variableName,
   variableValue,
   withoutFilledPlaceholders,
@@ -88,11 +90,12 @@ export function keyVariables(
   let chosen:
     (Candidate & { readonly setting: string; readonly entry: Item & { name: string } })[] = [];
   for (const { prefix, items } of prefixes) {
-    const settingOf = ({ key }: Item) => idOf(spelling(key, prefix));
+    const settingOf = ({ key }: Item) => idOf(nameUnder(prefix, key));
     const own = items.flatMap((item) => {
-      const [setting, entry] = [settingOf(item), { ...item, name: spelling(item.key, prefix) }];
+      const [setting, entry] = [settingOf(item), { ...item, name: nameUnder(prefix, item.key) }];
       return candidatesOf(item, prefix, options).map((one) => ({ ...one, setting, entry }));
     });
+    checkNoneOmitted(own, chosen);
     const ids = new Set(own.map(({ name }) => idOf(name)));
     // A list replaces that of an earlier prefix as a whole, even if it is shorter.
     const settings = new Set(options.dotnet ? items.map(settingOf) : []);
@@ -111,6 +114,22 @@ export function keyVariables(
     throw new CommandError(`the variables would take more than ${most}; name a longer prefix`);
   }
   return new Map(chosen.map((one) => [one.name, textOf(one) as string]));
+}
+
+/** YAML reads `password:` as null, but it may have been forgotten, and would blank the default. */
+function checkNoneOmitted(
+  later: readonly (Candidate & { readonly entry: Item })[],
+  earlier: readonly Candidate[],
+): void {
+  const given = new Set(earlier.filter(({ value }) => value.length > 0).map(({ name }) => name));
+  const omitted = later.filter(({ name, entry }) =>
+    entry.value.length === 0 && given.has(name) && isPlaceholder(entry)
+  );
+  if (omitted.length === 0) return;
+  throw new CommandError(
+    `${listText(omitted.map(({ label }) => label))} would override a value with none; ` +
+      'in the file, write a value, or null or ""',
+  );
 }
 
 /** One phrase for each reason, with all keys that it concerns, so that one attempt shows them all. */
@@ -152,16 +171,12 @@ function bytesOf({ name, value }: Candidate): number {
   return utf8(name).length + value.length;
 }
 
-function spelling(key: Uint8Array, prefix: Uint8Array): string {
-  return new TextDecoder().decode(key.subarray(prefix.length));
-}
-
 function candidatesOf(
   { key, value, contentType }: Item,
   prefix: Uint8Array,
   { uppercase, separator, dotnet }: VariableOptions,
 ): Candidate[] {
-  const spelled = spelling(key, prefix);
+  const spelled = nameUnder(prefix, key);
   const variables = dotnet
     ? dotnetVariables({ name: spelled, value, contentType })
     : [{ name: variableName(spelled, separator), value: variableValue({ value, contentType }) }];

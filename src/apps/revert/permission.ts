@@ -2,7 +2,7 @@
 
 import { printedKey } from "../../base/mod.ts";
 import { coversKey, coversPrefix, type KevaError, type KeyPermissions } from "../../client/mod.ts";
-import { allKeysText, type App, forbidden } from "../common/mod.ts";
+import { allKeysText, forbidden } from "../common/mod.ts";
 
 export function denialOf(
   permissions: KeyPermissions,
@@ -19,15 +19,10 @@ export function checkReadable(permissions: KeyPermissions, selection: Selection)
   if (denial) throw denial;
 }
 
-/** A dry run goes on, because a job that may only read can still show a true preview. */
-export function checkWritable(
-  app: App,
-  permissions: KeyPermissions,
-  { selection, dryRun }: { readonly selection: Selection; readonly dryRun: boolean },
-): void {
+/** A dry run calls it last, because a job that may only read can still show a true preview. */
+export function checkWritable(permissions: KeyPermissions, selection: Selection): void {
   const denial = denialOf(permissions, "write", selection);
-  if (denial && !dryRun) throw denial;
-  if (denial) app.warn(`without --dry-run this would be refused: ${denial.message}`);
+  if (denial) throw denial;
 }
 
 export type Selection =

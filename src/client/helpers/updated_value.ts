@@ -71,8 +71,8 @@ function encode(value: unknown, old: Decoded | null): { body: Bytes; contentType
       contentType: old && fitsType(value, old) ? old.item.contentType : STRING_TYPE,
     };
   }
-  // A number that stays the same keeps its digits, as 1.10 does.
-  if (typeof value === "number" && value === old?.value) {
+  // What stays the same keeps its spelling, as 1.10 does. `change` may have altered `old.value`.
+  if (old && old.kind !== "text" && jsonText(value) === jsonText(decode(old.item).value)) {
     return { body: old.item.value, contentType: old.item.contentType };
   }
   const keepsType = old !== null && (old.kind === "untyped" || isJsonType(old.item.contentType));

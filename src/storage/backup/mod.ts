@@ -65,6 +65,7 @@ export {
   listFiles,
   pathInStore,
   readBackup,
+  sourceInStore,
 } from "./format/file.ts";
 export {
   encodeImportAsBackup,

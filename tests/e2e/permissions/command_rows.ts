@@ -30,7 +30,7 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
   ],
   "put": [[t.WRITES, `keva put ${t.SHUT_KEY} 5`]],
   "delete": [[t.WRITES, `keva delete ${t.SHUT_KEY}`], [t.WRITES, "keva delete --prefix app/"], [
-    { complete: t.READS_KEY.complete },
+    t.READS_AND_WRITES,
     "keva delete --prefix app/ --dry-run",
   ]],
   "list": ofRanges(t.READS_RANGE, "keva list app/ --values"),

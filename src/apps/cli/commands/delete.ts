@@ -70,8 +70,8 @@ export function deleteCommand(context: Context) {
         const scope = await checkUndo(context, client, { prefix, plan });
         const target = { prefix, flags, asJob: plan.asJob, scope };
         if (options.dryRun) {
-          checkWritable(appOf(context), plan.permissions, { selection: { prefix }, dryRun: true });
-          return await listKeys(context, client, { prefix, ...options.json && { json: true } });
+          await listKeys(context, client, { prefix, ...options.json && { json: true } });
+          return checkWritable(plan.permissions, { prefix });
         }
         const { deleted, revisions } = await deleteAll(client, prefix, plan.asJob).catch(
           (error) => {

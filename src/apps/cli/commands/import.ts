@@ -256,7 +256,7 @@ async function importConfiguration(
     throw new CommandError(`${emptyInputText(file)}${hint}`);
   }
   const cluster = await connectAndName(context, options);
-  await importChanges(context, source, { ...options, ...cluster, inParts, under: prefix });
+  await importChanges(context, source, { ...options, ...cluster, inParts, losses, under: prefix });
 }
 
 /** An empty file is what a failed command leaves behind, so its import must not succeed. */
@@ -267,9 +267,9 @@ function emptyInputText(file: string | undefined): string {
 async function importChanges(
   context: Context,
   source: ImportSource,
-  options: ImportOptions & NamedCluster & { readonly under: Uint8Array },
+  options: ImportOptions & NamedCluster & { readonly under: Uint8Array; readonly losses?: Losses },
 ): Promise<void> {
-  const { client, flags, under: prefix, inParts, dryRun = false } = options;
+  const { client, flags, under: prefix, inParts, losses, dryRun = false } = options;
   const { stdout } = context;
   const plan = await planUndo(appOf(context), client, prefix);
   const { asJob, quotas, permissions } = plan;
@@ -292,8 +292,7 @@ async function importChanges(
   }
   checkStorable(changes, { ...plan, prefix });
   if (!inParts) checkFitsOneRevision(difference);
-  if (options.prefix !== undefined) {
-    const losses = new Losses();
+  if (losses !== undefined) {
     for (const text of await clashesOf(client, difference, prefix)) losses.add(text);
     for (const { key } of changes.filter(({ hasOtherEnd }) => hasOtherEnd)) {
       losses.add(`${printedKey(key)} expires or has a lease, and would become permanent`);

@@ -1,6 +1,6 @@
 /** `keva put`: stores a value. */
 
-import { Option } from "@commander-js/extra-typings";
+import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { jsonFault, usageError } from "../../../base/mod.ts";
 import { isJsonType } from "../../../model/mod.ts";
 import { connect } from "../connect/connect.ts";
@@ -43,7 +43,8 @@ export function putCommand(context: Context) {
     .option("-f, --file <path>", "read the value from this file")
     .addOption(
       mayBeEmpty(
-        new Option("--content-type <type>", "the type that is stored and returned with the value"),
+        new Option("--content-type <type>", "the type that is stored and returned with the value")
+          .argParser(parseContentType),
       ),
     )
     .option(
@@ -120,4 +121,11 @@ async function readValue(
     );
   }
   return value;
+}
+
+/** A word such as `json` would make the key a string, and the next typo would be stored. */
+function parseContentType(text: string): string {
+  // A flag in place of the type gets the message for a missing value.
+  if (text === "" || /^--|\//.test(text)) return text;
+  throw new InvalidArgumentError("It must have a slash, as in application/json or text/plain.");
 }

@@ -106,7 +106,7 @@ export function revertCommand(context: Context) {
       // The node checks the keys of a job one by one.
       if (job === undefined) {
         checkReadable(plan.permissions, selection);
-        checkWritable(appOf(context), plan.permissions, { selection, dryRun });
+        if (!dryRun) checkWritable(plan.permissions, selection);
       }
       await withScratch(backupContextOf(context), undefined, async (scratch) => {
         const held = new HeldRevert(keepInScratch(scratch, context.ports.hash));
@@ -125,5 +125,6 @@ export function revertCommand(context: Context) {
           ? revertFromHistory(how, { to: to ?? 0, from, job })
           : revertFromBackup(how, { backup, clusterId, ageIdentity, since: to, until: from }));
       });
+      if (dryRun && job === undefined) checkWritable(plan.permissions, selection);
     });
 }

@@ -235,13 +235,43 @@ test("in YAML, only quotes turn a setting into a string", async (t) => {
 test("in YAML, a forgotten value replaces no stored one", async (t) => {
   const load = (stdin: string, flags = "") =>
     t.keva(`import --prefix p --format yaml${flags}`, { stdin });
-  await load("a: true\nb: secret\nc:");
-  for (const [text, flags] of [["a:", ""], ["b:", ""], ["a: true\nb:", " --prune"]] as const) {
-    assert.match((await load(text, flags)).stderr, /p.[ab] would lose its value/);
+  await load("a: true\nb: secret\nc:\nlist: [{x: 1}]\nwhole: {a/b: 1}");
+  const before = await t.stored();
+  for (const text of ["a:", "b:", "list:\n- x:", "whole:\n  a/b:"]) {
+    for (const flags of ["", " --prune", " --dry-run"]) {
+      assert.match((await load(text, flags)).stderr, /line 1: p.\w+ would lose a value/, text);
+    }
   }
-  assert.deepEqual(await t.stored(), { "p/a": "true", "p/b": "secret", "p/c": "" });
-  assert.equal((await load("a: null\nb: ''\nc:")).exit, 0);
-  assert.deepEqual(await t.stored(), { "p/a": "null", "p/b": "", "p/c": "" });
+  assert.deepEqual(await t.stored(), before);
+  assert.equal((await load("a: null\nc:\nlist:\n- x: 1\n  y:")).exit, 0);
+  assert.equal((await load("b:", " --lossy")).exit, 0);
+  const { "p/a": a, "p/b": b, "p/list": list } = await t.stored();
+  assert.deepEqual([a, b, list], ["null", "", '[{x: 1, "y": null}]']);
+});
+
+test("neither a word for a type nor an untyped number changes a boolean", async (t) => {
+  await t.client.putJson("a", true);
+  assert.match((await t.keva("put a true --content-type json")).stderr, /must have a slash/);
+  await assert.rejects(t.client.put("a", 0 as never), { code: "typeMismatch" });
+  await t.client.put("a", false as never);
+  assert.equal((await t.client.getJson("a"))?.value, false);
+});
+
+test("an update that changes nothing respells nothing", async (t) => {
+  await t.client.put("a", "[1.10, 2]", { contentType: "application/json" });
+  await t.client.update<number[]>("a", (list) => list as number[]);
+  assert.equal((await t.client.get("a"))?.text(), "[1.10, 2]");
+  await t.client.update<number[]>("a", (list = []) => (list.push(3), list));
+  assert.equal((await t.client.get("a"))?.text(), "[1.1,2,3]");
+});
+
+test("Keva-Keep-Type is true or false, in any case", async (t) => {
+  await t.client.putJson("a", true);
+  for (const [keeps, status] of [["True", 409], ["yes", 400], ["FALSE", 200]] as const) {
+    const headers = { "content-type": "text/plain", "keva-keep-type": keeps };
+    const response = await t.http("/v1/storage/key/a", { method: "PUT", headers, body: "flase" });
+    assert.equal(response.status, status, await response.text());
+  }
 });
 
 const PARSERS = {

@@ -113,8 +113,7 @@ test(
       const line of ["revert app/ --to 1h", "delete --prefix app/", "import @app.env --prefix app/"]
     ) {
       const { exit, stdout, stderr } = await job(`${line} --dry-run`);
-      const code = line.startsWith("import") ? 1 : 0;
-      assert.deepEqual([exit, stdout.includes("- app/secret\n")], [code, true], line);
+      assert.deepEqual([exit, stdout.includes("- app/secret\n")], [1, true], line);
       assert.match(stderr, /you may not write/);
     }
   },

@@ -133,3 +133,13 @@ Deno.test("for .NET, a later prefix replaces whole lists, and names in any lette
     hosts__0: "c",
   });
 });
+
+Deno.test("a name without a value in YAML overrides no default, unlike null", () => {
+  const overriddenBy = (text: string, fallback = "secret") => {
+    const item = { key: utf8("b/pw"), value: utf8(text), contentType: "application/yaml" };
+    const layers = [under("a/", { pw: fallback }), { prefix: utf8("b/"), items: [item] }];
+    return keyVariables(layers, { allow: [] }).get("pw");
+  };
+  assert.throws(() => overriddenBy(""), /b\/pw would override a value with none/);
+  assert.deepEqual([overriddenBy("null"), overriddenBy("", "")], ["", ""]);
+});
