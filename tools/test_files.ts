@@ -1,6 +1,5 @@
 /** Finds test files, and decides which of them share a process, and in which order they run. */
 
-import { dirname } from "node:path/posix";
 import { filesUnder, ROOT } from "./paths.ts";
 import type { Job } from "./test_run.ts";
 
@@ -93,12 +92,18 @@ const UNIT_SECONDS = 1;
 /** The end-to-end files that `deno task test` runs. Other short tests cover every protocol. */
 const SHORT_END_TO_END = ["reads", "majority", "leader_kills", "init", "etcdctl", "dkv", "distkv"]
   .map((name) => `${END_TO_END}${name}_test.ts`);
-/** `deno task test` runs these files although they are long, and starts them early. */
+/** `deno task test` runs these files although they are long, each alone, and starts them early. */
 const EARLY_FILES: Readonly<Record<string, number>> = {
   "tests/apps/cli/connect/lasting_test.ts": 50,
   "tests/sim/new_seeds_test.ts": 40,
   "tests/sim/replicas/replicas_test.ts": 20,
   "tests/sim/sharing/sharing_test.ts": 20,
+};
+/** The short tests of these folders take longer than the number of their files suggests. */
+const EARLY_FOLDERS: Readonly<Record<string, number>> = {
+  "tests/apps": 110,
+  "tests/client": 90,
+  "tests/node": 80,
 };
 
 /** The test files in a folder, or the file itself. */
@@ -112,12 +117,16 @@ export function productTestFiles(): string[] {
 }
 
 export function needsBuild(file: string): boolean {
+  return isEndToEnd(file) || file === "tests/tidy/command_start_test.ts";
+}
+
+function isEndToEnd(file: string): boolean {
   return file.startsWith(END_TO_END);
 }
 
 /** Whether `deno task test` runs this file. */
 export function isShort(file: string): boolean {
-  if (needsBuild(file)) return SHORT_END_TO_END.includes(file);
+  if (isEndToEnd(file)) return SHORT_END_TO_END.includes(file);
   return !(file in LONG_FILES);
 }
 
@@ -125,10 +134,14 @@ export interface TestJob extends Job {
   readonly files: readonly string[];
 }
 
-/** The longest job comes first. The short files of a folder are one job, which has its name. */
+/**
+ * The longest job comes first. The short files under a folder of `tests` are one job, which has its
+ * name: each further process would take a second to load the sources, and optimize them anew.
+ */
 export function testJobs(files: readonly string[]): TestJob[] {
-  const groups = Map.groupBy(new Set(files), (file) => canShare(file) ? dirname(file) : file);
-  const seconds = ({ files }: TestJob) => files.reduce((sum, file) => sum + secondsOf(file), 0);
+  const groups = Map.groupBy(new Set(files), (file) => canShare(file) ? topFolderOf(file) : file);
+  const seconds = ({ name, files }: TestJob) =>
+    EARLY_FOLDERS[name] ?? files.reduce((sum, file) => sum + secondsOf(file), 0);
   return [...groups].map(([group, files]) => {
     const name = files.length === 1 ? files[0] as string : group;
     const modules = files.length === 1 ? [name] : ["tools/test_batch.ts", "--", ...files];
@@ -142,13 +155,18 @@ export function withOnly(job: TestJob, tests: readonly string[]): TestJob {
   return { ...job, args: job.args.toSpliced(1, 0, "--filter", `/^(${names.join("|")})$/`) };
 }
 
+/** Such as `tests/api`. */
+function topFolderOf(file: string): string {
+  return file.split("/", 2).join("/");
+}
+
 /** What a test without sanitizers leaves open would close during another file's test, and fail it. */
 function canShare(file: string): boolean {
-  return !(file in LONG_FILES) && !needsBuild(file) &&
+  return !(file in LONG_FILES) && !(file in EARLY_FILES) && !needsBuild(file) &&
     !/sanitize(Ops|Resources): false/.test(Deno.readTextFileSync(`${ROOT}/${file}`));
 }
 
 function secondsOf(file: string): number {
   return LONG_FILES[file] ?? EARLY_FILES[file] ??
-    (needsBuild(file) ? END_TO_END_SECONDS : UNIT_SECONDS);
+    (isEndToEnd(file) ? END_TO_END_SECONDS : UNIT_SECONDS);
 }

@@ -1,13 +1,18 @@
 /** What a short command loads, which decides how long it takes. */
 
 import assert from "node:assert/strict";
+import { isSingleBinary } from "../../tools/build.ts";
 import { bundle, MAIN_MODULE } from "../../tools/bundle.ts";
+import { libraryOf } from "../../tools/launcher.ts";
 import { ROOT } from "../../tools/paths.ts";
 
 /** Each 20 KB take about a millisecond. */
 const CODE_BYTES_MAX = 380_000;
 const NODE_MODULES = ["node:buffer", "node:events", "node:os", "node:path", "node:timers"];
 const SOURCES_OF_NODES = /^src\/(node\/|state\/|api\/|server\/(\w+\.ts|config\/schema))/;
+
+/** The launcher adds these to the bundle. */
+const CACHE_FILLERS = ["all.js", "fill_cache.js"];
 
 const STATIC_IMPORT = /(?:from|import) ?"(?:\.\/|(?=node:))([^"]+)"/g;
 /** Deno reads these files before it runs any of them. */
@@ -20,8 +25,19 @@ globalThis.fetch = () => Deno.exit(0);
 await import("./${MAIN_MODULE}");
 Deno.exit(8);`;
 
+/** Bundling takes ten seconds, so this reads the result of the build if that is a launcher. */
+async function launcherBundle(): Promise<Map<string, Uint8Array>> {
+  if (isSingleBinary()) {
+    return await bundle(ROOT, "main.ts", { shortNames: true, defersModules: true });
+  }
+  const library = libraryOf(`${ROOT}/dist/keva`);
+  const names = [...Deno.readDirSync(library)].map(({ name }) => name)
+    .filter((name) => /\.js(\.map)?$/.test(name) && !CACHE_FILLERS.includes(name));
+  return new Map(names.map((name) => [name, Deno.readFileSync(`${library}/${name}`)]));
+}
+
 Deno.test("the bundle of the command line", async (test) => {
-  const files = await bundle(ROOT, "main.ts", { shortNames: true, defersModules: true });
+  const files = await launcherBundle();
   const textOf = (name: string) => new TextDecoder().decode(files.get(name));
   const modules = [...files.keys()].filter((name) => name.endsWith(".js"));
   const reachedBy = (command: string, pattern: RegExp): string[] => {
