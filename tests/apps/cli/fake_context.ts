@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import {
+  concat,
   type Connection,
   type Disk,
   DiskError,
@@ -153,12 +154,12 @@ export async function keva(
 
 function recorder() {
   const write = (data: string | Uint8Array): void => {
-    for (const byte of typeof data === "string" ? utf8(data) : data) bytes.push(byte);
+    parts.push(typeof data === "string" ? utf8(data) : new Uint8Array(data));
     for (const { text: wanted, resolve } of waiting) if (text().includes(wanted)) resolve();
   };
-  const bytes: number[] = [];
+  const parts: Uint8Array[] = [];
   const waiting: { text: string; resolve: () => void }[] = [];
-  const text = () => new TextDecoder().decode(Uint8Array.from(bytes));
+  const text = () => new TextDecoder().decode(concat(parts));
   return {
     output: {
       isTerminal: false,
@@ -168,7 +169,7 @@ function recorder() {
       send: (text: string) => Promise.resolve(write(text)),
     },
     text,
-    bytes: () => Uint8Array.from(bytes),
+    bytes: () => concat(parts),
     until: (wanted: string) =>
       new Promise<void>((resolve) => {
         if (text().includes(wanted)) resolve();
