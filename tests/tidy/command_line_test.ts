@@ -41,10 +41,21 @@ Deno.test("parseFlags() refuses unknown flags and wrong values in one sentence",
 const { tasks } = JSON.parse(Deno.readTextFileSync(`${ROOT}/deno.json`));
 /** `deno fmt` has its own help, and `start` passes its flags to `keva dev`. */
 const OTHERS = ["fmt", "start"];
+const [HELP, WRONG] = [["--help", 0], ["--wrong", 2]] as const;
+
+/**
+ * Loading a task takes up to a second. `taskFlags()` handles both flags for all tasks that call it,
+ * so one flag shows that a task does, and only `lock` has to show what `--help` does there.
+ */
+function flagsFor(name: string): (typeof HELP | typeof WRONG)[] {
+  const [path] = /\S+\.ts/.exec(tasks[name].command) ?? assert.fail(name);
+  const isCommon = Deno.readTextFileSync(`${ROOT}/${path}`).includes("taskFlags(");
+  return isCommon && name !== "lock" ? [WRONG] : [HELP, WRONG];
+}
 
 for (const name of Object.keys(tasks).filter((name) => !OTHERS.includes(name))) {
-  Deno.test(`deno task ${name} prints its usage for --help and for an unknown flag`, async () => {
-    for (const [flag, code] of [["--help", 0], ["--wrong", 2]] as const) {
+  Deno.test(`deno task ${name} prints its usage`, async () => {
+    for (const [flag, code] of flagsFor(name)) {
       const args = tasks[name].command.split(" ").slice(1);
       const ended = await new Deno.Command(Deno.execPath(), {
         args: [...args, flag],
