@@ -1,6 +1,7 @@
 /** What a short command loads, which decides how long it takes. */
 
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
 import { isSingleBinary } from "../../tools/build.ts";
 import { bundle, MAIN_MODULE } from "../../tools/bundle.ts";
 import { libraryOf } from "../../tools/launcher.ts";
@@ -27,10 +28,10 @@ Deno.exit(8);`;
 
 /** Bundling takes ten seconds, so this reads the result of the build if that is a launcher. */
 async function launcherBundle(): Promise<Map<string, Uint8Array>> {
-  if (isSingleBinary()) {
+  const library = libraryOf(`${ROOT}/dist/keva`);
+  if (isSingleBinary() || !existsSync(library)) {
     return await bundle(ROOT, "main.ts", { shortNames: true, defersModules: true });
   }
-  const library = libraryOf(`${ROOT}/dist/keva`);
   const names = [...Deno.readDirSync(library)].map(({ name }) => name)
     .filter((name) => /\.js(\.map)?$/.test(name) && !CACHE_FILLERS.includes(name));
   return new Map(names.map((name) => [name, Deno.readFileSync(`${library}/${name}`)]));
