@@ -128,7 +128,12 @@ export class TestCluster {
     const inside = this.#network.at(config.self.address);
     const network = withRealPort(inside, { real: this.#ports.network, port });
     // Returning memory starts a timer, which fails a test that ends while the cluster runs on.
-    const process = { ...this.#ports.process, returnMemory: () => {} };
+    // Counting the spare files takes long, and only a real port needs them.
+    const process = {
+      ...this.#ports.process,
+      returnMemory: () => {},
+      ...port === undefined && { spareFiles: (enough: number) => enough },
+    };
     const ports = { ...this.#ports, disk, network, process };
     const log = this.#log.with({ node: name });
     const started = await KevaNode.start({ config, ports, log, http: port !== undefined });

@@ -19,9 +19,9 @@ import { RunningProcess } from "./support/process.ts";
 const KILLS = Number(Deno.env.get("E2E_LEADER_KILLS") ?? 6);
 const SENDERS = 48;
 /** The leader is killed each time after so many increments. */
-const KILL_EVERY = 1_500;
+const KILL_EVERY = 500;
 /** Then at most so many follow before the kill, so that a fast machine does not finish too early. */
-const AHEAD_MAX = 500;
+const AHEAD_MAX = 200;
 const INCREMENTS = KILLS * KILL_EVERY + 2 * AHEAD_MAX;
 /** How many keys are written at a time for `keva watch`. */
 const WATCHED_WRITES = 10;

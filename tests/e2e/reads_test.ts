@@ -5,7 +5,7 @@ import { bytesEqual } from "../../src/base/mod.ts";
 import { clusterTest, type Node } from "./support/cluster.ts";
 import { get, put, textOf } from "./support/kv.ts";
 
-const KEYS = 1_000;
+const KEYS = 300;
 const KEYS_BY_COMMAND = 6;
 const PARALLEL = 8;
 

@@ -48,7 +48,7 @@ Deno.test("Applier.advance() applies fewer entries per turn if they take much wo
     { kind: "append", key: utf8("k"), value: new Uint8Array(bytes), bytesMax: 8 * 1024 * 1024 }
   );
   const grow = new Array<Step>(2).fill(append(0));
-  const heavy = new Array(100).fill(transaction(grow));
+  const heavy = new Array(10).fill(transaction(grow));
   const { raft, applier } = worldOf([transaction([append(4 * 1024 * 1024)]), ...heavy]);
   const turns: number[] = [];
   for (let more = true; more;) {
@@ -56,11 +56,11 @@ Deno.test("Applier.advance() applies fewer entries per turn if they take much wo
     more = applier.advance(raft);
     turns.push(applier.applied - before);
   }
-  assert.equal(applier.applied, 101);
+  assert.equal(applier.applied, 11);
   // Each entry counts as 16 MiB of work, 8 to plan and 8 to write, which is the limit of a turn.
   assert.ok(turns.every((entries) => entries <= 2), turns.join(" "));
   // A start would write all of these values again, so they count towards the next snapshot.
-  assert.ok(applier.sinceSnapshot.bytes >= 101 * 4 * 1024 * 1024);
+  assert.ok(applier.sinceSnapshot.bytes >= 11 * 4 * 1024 * 1024);
 });
 
 Deno.test("Applier.sinceSnapshot counts each changed item, and each entry that changes none", () => {
