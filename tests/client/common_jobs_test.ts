@@ -122,6 +122,7 @@ test("wrong arguments do what was meant, or throw", async (typed) => {
   // deno-lint-ignore no-explicit-any
   const keva: any = typed;
   for (const value of [{ pool: 20 }, [1], 5, false]) {
+    await keva.delete("a");
     await keva.put("a", value, { ttlMs: 600_000 });
     assert.deepEqual((await keva.get("a")).json(), value);
   }
