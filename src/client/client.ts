@@ -211,7 +211,7 @@ export class KevaClient extends Administration {
     const answer = await this.#write("PUT", key, {
       headers: {
         "content-type": contentType,
-        "keva-keep-type": String(options.contentType === undefined),
+        "keva-keep-type": String(options.contentType === undefined && usualType !== JSON_TYPE),
         ...expiry(options),
         ...conditions(options),
       },

@@ -80,7 +80,8 @@ export function keptType(former: TypedBytes, next: TypedBytes): Result<string, S
   if (before === undefined) return ok(fittingType(former.contentType, next));
   const isLong = next.value.length > SPELLED_BYTES_MAX && !isJsonType(former.contentType);
   const contentType = isLong ? "application/json" : former.contentType;
-  const after = kindOf({ value: next.value, contentType });
+  // YAML would read an empty value as null.
+  const after = next.value.length === 0 ? undefined : kindOf({ value: next.value, contentType });
   if (after === before) return ok(contentType);
   // Text may fill a placeholder too. But only its writer knows whether 007 or false is text.
   const takesText = before === "string" || (before === "null" && after === undefined);

@@ -9,7 +9,7 @@ import {
   printedKey,
   utf8,
 } from "../../base/mod.ts";
-import { isPlaceholder } from "../../model/mod.ts";
+import { isPlaceholder, jsonOfStored } from "../../model/mod.ts";
 import {
   dotnetId,
   dotnetVariables,
@@ -87,6 +87,7 @@ export function keyVariables(
   options: VariableOptions,
 ): Variables {
   const idOf = (name: string) => options.dotnet ? dotnetId(name) : name;
+  checkNoneOmitted(prefixes, options);
   let chosen:
     (Candidate & { readonly setting: string; readonly entry: Item & { name: string } })[] = [];
   for (const { prefix, items } of prefixes) {
@@ -95,7 +96,6 @@ export function keyVariables(
       const [setting, entry] = [settingOf(item), { ...item, name: nameUnder(prefix, item.key) }];
       return candidatesOf(item, prefix, options).map((one) => ({ ...one, setting, entry }));
     });
-    checkNoneOmitted(own, chosen);
     const ids = new Set(own.map(({ name }) => idOf(name)));
     // A list replaces that of an earlier prefix as a whole, even if it is shorter.
     const settings = new Set(options.dotnet ? items.map(settingOf) : []);
@@ -117,17 +117,24 @@ export function keyVariables(
 }
 
 /** YAML reads `password:` as null, but it may have been forgotten, and would blank the default. */
-function checkNoneOmitted(
-  later: readonly (Candidate & { readonly entry: Item })[],
-  earlier: readonly Candidate[],
-): void {
-  const given = new Set(earlier.filter(({ value }) => value.length > 0).map(({ name }) => name));
-  const omitted = later.filter(({ name, entry }) =>
-    entry.value.length === 0 && given.has(name) && isPlaceholder(entry)
-  );
+function checkNoneOmitted(prefixes: readonly PrefixItems[], options: VariableOptions): void {
+  const layers = new Map<string, Item[]>();
+  for (const { prefix, items } of prefixes) {
+    for (const item of items) {
+      const name = nameUnder(prefix, item.key);
+      const id = options.dotnet ? dotnetId(name) : variableName(name, options.separator);
+      layers.getOrInsert(options.uppercase ? id.toUpperCase() : id, []).push(item);
+    }
+  }
+  const hasValue = (item: Item) =>
+    item.value.length > 0 && !isPlaceholder(item) && jsonOfStored(item) !== "[]";
+  const omitted = layers.values().flatMap((items) => {
+    const last = items.at(-1) as Item;
+    return last.value.length === 0 && isPlaceholder(last) && items.some(hasValue) ? [last] : [];
+  }).toArray();
   if (omitted.length === 0) return;
   throw new CommandError(
-    `${listText(omitted.map(({ label }) => label))} would override a value with none; ` +
+    `${listText(omitted.map(({ key }) => printedKey(key)))} would override a value with none; ` +
       'in the file, write a value, or null or ""',
   );
 }

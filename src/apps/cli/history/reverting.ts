@@ -21,6 +21,7 @@ import {
   type BackupComparison,
   checkUndoFits,
   compareWithBackup,
+  denialOf,
   type UndoPlan,
   undoScopeOf,
 } from "../../revert/mod.ts";
@@ -78,14 +79,21 @@ export async function revertFromHistory(
     ...job && { job },
   };
   const preview = newPreview(how);
+  // The keys of a job are known only now. In a real run, the node checks them.
+  let denial: KevaError | undefined;
   for await (const one of differences(how, span)) {
-    if (await preview.add(one) && !dryRun) await held.add(one);
+    if (await preview.add(one)) {
+      if (dryRun) denial ??= denialOf(how.plan.permissions, "write", { key: one.key });
+      else await held.add(one);
+    }
     if (preview.conflict !== undefined) break;
   }
   const shown = { ...how, preview, span, revision: since };
   await checkNoFolder(shown, { since, until: span.until });
   await checkKnown(shown);
-  if (!hasWork(shown)) return;
+  const isToWrite = hasWork(shown);
+  if (job !== undefined && denial !== undefined) throw denial;
+  if (!isToWrite) return;
   if (preview.count > limits.revertKeysMax) return await writeHeld(shown);
   await ask(shown, { inParts: false });
   // Only the node knows whether long values fit into one transaction.

@@ -5,6 +5,7 @@ import { parse as parseToml, stringify as tomlText } from "smol-toml";
 import { parse as parseYaml, stringify as yamlText } from "yaml";
 import { utf8 } from "../../../../src/base/mod.ts";
 import { KevaError } from "../../../../src/client/mod.ts";
+import { jsonOfStored } from "../../../../src/model/mod.ts";
 import { fc } from "../../../support/property.ts";
 import { editor, type Setting, test } from "./settings_site.ts";
 
@@ -255,6 +256,16 @@ test("neither a word for a type nor an untyped number changes a boolean", async 
   await assert.rejects(t.client.put("a", 0 as never), { code: "typeMismatch" });
   await t.client.put("a", false as never);
   assert.equal((await t.client.getJson("a"))?.value, false);
+});
+
+test("a number given to put leaves a string a string, and an empty value is no null", async (t) => {
+  await t.keva("put port 8080");
+  await t.client.put("port", 9090 as never);
+  await t.client.put("none", "~", { contentType: "application/yaml" });
+  await t.client.put("none", "");
+  const items = await Promise.all(["port", "none"].map((key) => t.client.get(key)));
+  assert.deepEqual(items.map((item) => item && jsonOfStored(item)), [undefined, undefined]);
+  assert.deepEqual(items.map((item) => item?.text()), ["9090", ""]);
 });
 
 test("an update that changes nothing respells nothing", async (t) => {

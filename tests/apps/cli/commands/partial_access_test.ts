@@ -102,6 +102,22 @@ test(
 );
 
 test(
+  "the dry run of a job's revert fails for a caller who may not write its keys",
+  "app/,read app/,write",
+  async ({ admin, job, write }) => {
+    write("app.env", "secret=new");
+    await job("import @app.env --prefix app/");
+    const id = /"job": ?"(\w+)"/.exec(await admin("history app/secret --json"))?.[1];
+    const line = `revert app/ --to 1h --job ${id} --dry-run`;
+    assert.equal((await job(line)).exit, 0);
+    await admin("policy remove p,job,app/,write");
+    const { exit, stdout, stderr } = await job(line);
+    assert.deepEqual([exit, stdout.includes("app/secret")], [1, true]);
+    assert.match(stderr, /you may not write app\/secret/);
+  },
+);
+
+test(
   "reading needs no other permission",
   "app/,read app/open/,watch",
   async ({ admin, job, write }) => {

@@ -143,3 +143,17 @@ Deno.test("a name without a value in YAML overrides no default, unlike null", ()
   assert.throws(() => overriddenBy(""), /b\/pw would override a value with none/);
   assert.deepEqual([overriddenBy("null"), overriddenBy("", "")], ["", ""]);
 });
+
+Deno.test("a name without a value is judged by the last prefix, and as .NET compares names", () => {
+  const yaml = (prefix: string, name: string, text: string) => ({
+    prefix: utf8(prefix),
+    items: [{ key: utf8(prefix + name), value: utf8(text), contentType: "application/yaml" }],
+  });
+  const [given, blank] = [under("a/", { pw: "default" }), yaml("b/", "pw", "")];
+  const variables = keyVariables([given, blank, under("c/", { pw: "real" })], { allow: [] });
+  assert.equal(variables.get("pw"), "real");
+  assert.equal(keyVariables([yaml("a/", "pw", "[]"), blank], { allow: [] }).get("pw"), "");
+  for (const earlier of [yaml("a/", "PW", "1"), yaml("a/", "pw", "[1]")]) {
+    assert.throws(() => keyVariables([earlier, blank], { allow: [], dotnet: true }), /with none/);
+  }
+});
