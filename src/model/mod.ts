@@ -16,8 +16,14 @@ export * from "./line_value.ts";
 export { isRoundedInteger, literalOf, type Syntax } from "./literals.ts";
 export * from "./moment.ts";
 export { asFolder, NAME_DEPTH_MAX, NameTree } from "./name_tree.ts";
-export { ITEM_QUOTA_BYTES, quotaBytesOf } from "./quota_bytes.ts";
-export { growthBytesOf, historyBytesOf, RevertCost } from "./revert_cost.ts";
+export {
+  exceededQuotaOf,
+  type Growth,
+  growthOf,
+  ITEM_QUOTA_BYTES,
+  quotaBytesOf,
+} from "./quota_bytes.ts";
+export { historyBytesOf, RevertCost } from "./revert_cost.ts";
 export {
   CONFLICT_RULES,
   type ConflictRule,

@@ -1,7 +1,7 @@
 /** The space that a revert needs in the history, in quotas and in the memory of a client. */
 
 import { limits } from "../base/mod.ts";
-import { quotaBytesOf, type Sized } from "./quota_bytes.ts";
+import type { Sized } from "./quota_bytes.ts";
 
 type Difference = { readonly key: Uint8Array; readonly before: Sized; readonly after: Sized };
 
@@ -26,9 +26,4 @@ export class RevertCost {
 
 export function historyBytesOf(key: Uint8Array, replacedBytes = 0): number {
   return CHANGE_BYTES + key.length + replacedBytes;
-}
-
-/** How much more of a quota is used when a key goes from `after` to `before`. */
-export function growthBytesOf({ key, before, after }: Difference): number {
-  return quotaBytesOf(key, before) - quotaBytesOf(key, after);
 }

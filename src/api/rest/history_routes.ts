@@ -281,7 +281,13 @@ const roomRoute = jsonRoute({
         valueBytesMax: count,
         limitBytes: count.optional(),
         freeBytes: count.optional(),
-        quotas: z.array(z.strictObject({ prefix64: z.string(), freeBytes: z.int() })).readonly()
+        quotas: z.array(
+          z.strictObject({
+            prefix64: z.string(),
+            freeBytes: z.int(),
+            freeKeyBytes: z.int().optional(),
+          }),
+        ).readonly()
           .optional(),
       }),
   },

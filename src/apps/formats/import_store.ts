@@ -1,7 +1,7 @@
 /** Stores the changes of an import: in one transaction, or in parts. */
 
-import { bytesText, CommandError, hasPrefix, limits, printedKey } from "../../base/mod.ts";
-import { quotaBytesOf } from "../../model/mod.ts";
+import { bytesText, CommandError, limits, printedKey } from "../../base/mod.ts";
+import { exceededQuotaOf, type Growth, growthOf } from "../../model/mod.ts";
 import {
   type HistoryRoom,
   type KevaClient,
@@ -107,8 +107,9 @@ async function storePart(
 
 /** Deletions go last, so that a renamed key is never missing, unless a quota needs their space. */
 function* partsOf(changes: readonly Change[], quotas: Quotas): Generator<Change[]> {
-  const isTight = exceededQuota(changes.filter((one) => growthOf(one) > 0), quotas) !== undefined;
-  const rank = isTight ? growthOf : ({ item }: Change) => item ? 0 : 1;
+  const bytesOf = (change: Change) => growthBy(change).bytes;
+  const isTight = exceededQuota(changes.filter((one) => bytesOf(one) > 0), quotas) !== undefined;
+  const rank = isTight ? bytesOf : ({ item }: Change) => item ? 0 : 1;
   let [part, bytes]: [Change[], number] = [[], 0];
   for (const change of changes.toSorted((a, b) => rank(a) - rank(b))) {
     const more = change.key.length + (change.item?.value.length ?? 0);
@@ -122,26 +123,17 @@ function* partsOf(changes: readonly Change[], quotas: Quotas): Generator<Change[
   yield part;
 }
 
-/** A quota that the changes would exceed. A node accepts changes that add nothing to a full one. */
 export function exceededQuota(
   changes: readonly Change[],
-  quotas: Quotas = [],
-): { prefix: Uint8Array; lackingBytes: number } | undefined {
-  for (const { prefix64, freeBytes } of quotas) {
-    const prefix = Uint8Array.fromBase64(prefix64);
-    const growthBytes = changes.filter(({ key }) => hasPrefix(key, prefix))
-      .reduce((sum, one) => sum + growthOf(one), 0);
-    if (growthBytes > Math.max(0, freeBytes)) {
-      return { prefix, lackingBytes: growthBytes - freeBytes };
-    }
-  }
-  return undefined;
+  quotas: Quotas,
+): ReturnType<typeof exceededQuotaOf> {
+  return exceededQuotaOf(changes.map(growthBy), quotas);
 }
 
-function growthOf({ key, item, exists, replacedBytes = 0, replacedType = "" }: Change): number {
-  return quotaBytesOf(
+function growthBy({ key, item, exists, replacedBytes = 0, replacedType = "" }: Change): Growth {
+  return growthOf(
     key,
+    exists ? { bytes: replacedBytes, contentType: replacedType } : null,
     item ? { bytes: item.value.length, contentType: item.contentType } : null,
-  ) -
-    quotaBytesOf(key, exists ? { bytes: replacedBytes, contentType: replacedType } : null);
+  );
 }

@@ -3,8 +3,8 @@
  * half way. It writes ordinary transactions, with the same checks as a revert on a node.
  */
 
-import { bytesEqual, bytesText, EMPTY, hasPrefix, limits, printedKey } from "../../base/mod.ts";
-import { growthBytesOf } from "../../model/mod.ts";
+import { bytesEqual, bytesText, EMPTY, limits, printedKey } from "../../base/mod.ts";
+import { exceededQuotaOf, type Growth, growthOf } from "../../model/mod.ts";
 import { coversKey, type KeyPermissions } from "./covered_keys.ts";
 import { pause } from "../deadline.ts";
 import { KevaError } from "../error.ts";
@@ -42,8 +42,8 @@ type Write = {
   revision: number | undefined;
   /** Whether the item to replace has a lifetime or a lease, and so may go by itself. */
   readonly mayLapse: boolean;
-  /** How much more of a quota the write uses. Undefined if the present size is not known. */
-  readonly growthBytes: number | undefined;
+  /** Undefined if the present size is not known. */
+  readonly growth: Growth | undefined;
 };
 
 /** Each key takes a check and a step. The bytes fit into a request with the default settings. */
@@ -77,7 +77,7 @@ export class HeldRevert {
     const mayLapse = (after?.expiresMs ?? after?.lease) !== undefined;
     const isSizeUnknown = afterwards === "changed" && before !== null;
     this.#writes.push({
-      growthBytes: isSizeUnknown ? undefined : growthBytesOf({ key, before, after }),
+      growth: isSizeUnknown ? undefined : growthOf(key, after, before),
       mayLapse,
       key,
       item,
@@ -96,7 +96,7 @@ export class HeldRevert {
   async write(client: RevertCalls, options: Options): Promise<RevertAnswer> {
     if (this.needsParts) await this.#checkAllParts(client, options);
     // With the shrinking keys first, no part exceeds a quota into which the result fits.
-    this.#writes.sort((a, b) => Math.sign(a.growthBytes ?? 0) - Math.sign(b.growthBytes ?? 0));
+    this.#writes.sort((a, b) => Math.sign(a.growth?.bytes ?? 0) - Math.sign(b.growth?.bytes ?? 0));
     const done = { reverted: 0, kept: 0, skipped: 0, revisions: [] as number[] };
     let conflict: Write | undefined;
     for (let at = 0; at < this.#writes.length; this.#settled = at) {
@@ -144,15 +144,15 @@ export class HeldRevert {
       throw new KevaError({ code: "forbidden", status: 403, effect: "none", message, next });
     }
     const { quotas = [] } = await client.historyRoom({ ...call, ...prefix && { prefix } });
-    for (const { prefix64, freeBytes } of quotas) {
-      const limited = Uint8Array.fromBase64(prefix64);
-      const growthBytes = this.#writes.filter(({ key }) => hasPrefix(key, limited))
-        .reduce((sum, one) => sum + (one.growthBytes ?? -Infinity), 0);
-      if (growthBytes <= Math.max(0, freeBytes)) continue;
-      const message = `the result exceeds a quota by ${bytesText(growthBytes - freeBytes)}`;
-      const next = "Delete items, or raise the quota.";
-      throw new KevaError({ code: "quotaExceeded", status: 507, effect: "none", message, next });
-    }
+    const growths = this.#writes.map(({ key, growth }) =>
+      growth ?? { key, bytes: -Infinity, keyBytes: -Infinity }
+    );
+    const exceeded = exceededQuotaOf(growths, quotas);
+    if (exceeded === undefined) return;
+    const quota = exceeded.isOfKeys ? "the quota for keys" : "a quota";
+    const message = `the result exceeds ${quota} by ${bytesText(exceeded.lackingBytes)}`;
+    const next = "Delete items, or raise the quota.";
+    throw new KevaError({ code: "quotaExceeded", status: 507, effect: "none", message, next });
   }
 
   /** All keys if one transaction can hold them. Otherwise few, so that a conflict repeats little. */

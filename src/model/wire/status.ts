@@ -104,7 +104,7 @@ export type NodeStatus = {
   readonly quotaBytes?: number;
   /** How much data this node accepts, by its settings and its disk or memory. */
   readonly ownQuotaBytes?: number;
-  /** The resident memory of the process. Like the next two fields, it may be some seconds old. */
+  /** The resident memory, without code. Like the next two fields, it may be some seconds old. */
   readonly residentBytes?: number;
   /** The memory limit: `storage.memory_bytes`, the cgroup's limit, or the machine's memory. */
   readonly memoryLimitBytes?: number;
@@ -360,4 +360,6 @@ export type QuotaRoom = {
   readonly prefix64: string;
   /** Negative if the quota is exceeded. */
   readonly freeBytes: number;
+  /** The same for the cluster's quota for keys. */
+  readonly freeKeyBytes?: number;
 };

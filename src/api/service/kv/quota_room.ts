@@ -12,6 +12,7 @@ export function quotaRooms(
   caller: Caller,
   prefix: Uint8Array,
 ): QuotaRoom[] {
+  const freeKeyBytes = state.keyQuotaBytes - state.usedKeyBytes;
   const outer = [...state.prefixQuotas.covering(prefix), state]
     .map(({ quotaBytes, usedBytes }) => ({ prefix, quotaBytes, usedBytes }));
   const inner = state.prefixQuotas.all()
@@ -21,5 +22,9 @@ export function quotaRooms(
       access.checkRange(caller, action, prefixRange(prefix)) === null
     );
   return [...outer, ...inner].filter((one) => one.quotaBytes < Infinity && isOwn(one.prefix))
-    .map((one) => ({ prefix64: one.prefix.toBase64(), freeBytes: one.quotaBytes - one.usedBytes }));
+    .map((one) => ({
+      prefix64: one.prefix.toBase64(),
+      freeBytes: one.quotaBytes - one.usedBytes,
+      ...one === outer.at(-1) && freeKeyBytes < Infinity && { freeKeyBytes },
+    }));
 }

@@ -349,7 +349,9 @@ function checkStorable(
   if (exceeded === undefined) return;
   const part = exceeded.prefix.length > prefix.length ? ` of ${printedKey(exceeded.prefix)}` : "";
   throw new CommandError(
-    `the result exceeds the quota${part} by ${bytesText(exceeded.lackingBytes)}; ` +
+    `the result exceeds the quota${exceeded.isOfKeys ? " for keys" : part} by ${
+      bytesText(exceeded.lackingBytes)
+    }; ` +
       "delete items or raise the quota\nnothing was stored",
   );
 }
