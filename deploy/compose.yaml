@@ -15,7 +15,7 @@ x-replica: &replica
       # The name that all replicas share.
       aliases: [keva]
   secrets: [secret, admin-token]
-  # All keys are in memory, and their quota follows from this limit: 1 GiB holds 390 MiB.
+  # All keys are in memory, and their quota follows from this limit: 1 GiB holds 188 MiB.
   # Without a limit, each replica would count on all the memory of the machine.
   mem_limit: 1g
   read_only: true

@@ -60,7 +60,7 @@ metadata:
     app.kubernetes.io/name: keva
   # Tells the chart whether an upgrade replaces the pods.
   annotations:
-    keva/pod-checksum: "1b07f5701d374129de35bec643ac5197224870f04ba8bbb9f028e11e9acfa33f"
+    keva/pod-checksum: "a181bb5eb3729728b98001fdeeea12c2f2a1f3d204e2006520d3a8ae076374a3"
 spec:
   # At least --size, which stays as it is when you scale.
   replicas: 3
@@ -163,7 +163,7 @@ spec:
                         sleep 2
                       done
                       echo "$said"
-          # All keys are in memory, and their quota follows from this limit: 1 GiB holds 390 MiB.
+          # All keys are in memory, and their quota follows from this limit: 1 GiB holds 188 MiB.
           # Without a limit, a replica would count on all the memory of its machine.
           resources:
             limits:

@@ -2,7 +2,8 @@
  * Every bound in Keva, with the unit in its name. Each comment also says what happens beyond the
  * bound. "More: 400, effect none" means that the request fails with HTTP status 400 and certainly
  * changes nothing. If `keva.toml` has a setting for a limit, the value here is its default, and
- * `…Ceiling` is the highest value that it accepts.
+ * `…Ceiling` is the highest value that it accepts. A limit "with enough memory" is lower on a small
+ * node; see `memory_budget.ts`.
  */
 
 const KIB = 1024;
@@ -63,7 +64,7 @@ export const limits = {
   /**
    * Requests with an idempotency key that are remembered with their outcome, and for how long in
    * cluster time. More or longer: the oldest is forgotten. From format level 4 on, the limits are
-   * for each caller, and all together have twice as much.
+   * for each caller, and all together have twice as much. The bytes need enough memory.
    */
   requestsMax: 100_000,
   requestsBytesMax: 64 * MIB,
@@ -155,11 +156,11 @@ export const limits = {
   proposalBytesMax: 80 * MIB,
   proposalsMax: 16_384,
   /**
-   * The large writes that a node has under way, counted with the items that they read: of all
-   * callers, of one, and of one while others are active. More wait, until their timeout.
+   * The large writes that a node has under way with enough memory, counted with the items that they
+   * read. One caller may have half of it, and less while others are active. More wait, until their
+   * timeout.
    */
   writeBytesMax: 16 * MIB,
-  callerWriteBytesMax: 8 * MIB,
   contendedWriteBytesMax: 512 * KIB,
   /**
    * The running requests of one caller; the least that it may have while others are active; and
@@ -171,8 +172,6 @@ export const limits = {
   /** Reads of one caller that touch at least `longReadBytes`, and run side by side. More wait. */
   longReadsMax: 8,
   longReadBytes: 32 * KIB,
-  /** Values that the reads of one caller await from the disk. More: its next long reads wait. */
-  awaitedValueBytesMax: 16 * MIB,
   /** How long queued work runs before sockets are polled, and how much of it resumes at once. */
   timeSliceMs: 2,
   resumedPerStepMax: 32,
@@ -204,7 +203,7 @@ export const limits = {
   /** While the cluster's quota is full, each caller may still have this much in its leases. */
   lockBytesMax: 256 * KIB,
 
-  /** Leases in total, and items per lease, which are deleted at once. More: 507, effect none. */
+  /** Leases with enough memory, and items per lease, which go at once. More: 507, effect none. */
   leasesMax: 100_000,
   leaseItemsMax: 10_000,
   /** Leases that one command renews or ends. Further ones go into the next command. */
@@ -239,9 +238,9 @@ export const limits = {
   valueFileBytesMax: 64 * MIB,
   /** Default for `storage.scrub_bytes_per_second`. It checks 42 GiB in a day. */
   scrubBytesPerSecond: 512 * 1024,
-  /** Default for `storage.cache_bytes`, unless that is more than a sixteenth of the memory. */
+  /** Default for `storage.cache_bytes`, with enough memory. */
   valueCacheBytes: 64 * MIB,
-  /** Applied values that wait to be written to their files. More: the next entries wait. */
+  /** Applied values that wait for their files, with enough memory. More: the next entries wait. */
   unwrittenValueBytesMax: 32 * MIB,
   /** Value files that stay open between reads. More: the least recently used one is closed. */
   openValueFilesMax: 32,
@@ -264,7 +263,7 @@ export const limits = {
   rangeItemsPerTurnMax: 256,
   rangeChangesPerTurnMax: 16_384,
   /**
-   * Result items that one request keeps in memory, and their values, of which a single longer one is
+   * Result items that one request keeps, and with enough memory their values; a single longer one is
    * kept too. More: they are read while being sent.
    */
   keptItemsMax: 1_000,
@@ -277,7 +276,7 @@ export const limits = {
    * this, the request is refused.
    */
   comparedBytesMax: 4 * MIB,
-  /** Watches on one stream of etcd's API, and all watches of a node. More: the watch is refused. */
+  /** Watches on one stream of etcd's API, and of a node with enough memory. More: refused. */
   watchesPerStreamMax: 20_000,
   watchesMax: 100_000,
   /** The interval of progress notifications for an idle etcd watch that asks for them. */
@@ -318,14 +317,14 @@ export const limits = {
   /** Payload of one AppendEntries message. A single larger entry is sent alone. */
   appendBytesMax: 1 * MIB,
   appendEntriesMax: 4_096,
-  /** AppendEntries messages and bytes in flight to one follower before the leader waits. */
+  /** Messages and, with enough memory, bytes in flight to one follower before the leader waits. */
   inflightAppendsMax: 64,
   inflightAppendBytesMax: 16 * MIB,
   /** Log entries kept after a snapshot, so that slow followers do not need the snapshot. */
   logTailEntries: 4_096,
   logTailBytesMax: 16 * MIB,
   /**
-   * Memory for applied log entries that a follower still lacks; older ones are read from disk.
+   * Applied log entries that a follower still lacks, with enough memory; older ones are read from disk.
    * `raft/raft.ts` derives its other memory limits for entries from this one.
    */
   logMemoryBytes: 8 * MIB,
@@ -389,7 +388,7 @@ export const limits = {
   pageCodeMs: 120_000,
   pageSessionsMax: 256,
 
-  /** HTTP request target (414), header section (431) and connections (503). */
+  /** HTTP request target (414), header section (431) and, with enough memory, connections (503). */
   targetBytesMax: 16 * KIB,
   headerBytesMax: 16 * KIB,
   connectionsMax: 4_096,
@@ -398,11 +397,6 @@ export const limits = {
    * lock out the rest. This fits several Kubernetes API servers, which open 60 or more each.
    */
   connectionsPerAddressMax: 2_048,
-  /**
-   * The buffers of all connections that have sent long requests, while the node is near its memory
-   * limit. More: those of the largest user are closed.
-   */
-  connectionBufferBytesMax: 128 * MIB,
   /**
    * File descriptors kept back from clients. They are for two links per peer, unfinished handshakes
    * between nodes, refused and just accepted connections, log, snapshots, value files and the
@@ -428,7 +422,7 @@ export const limits = {
   headerTimeoutMs: 10_000,
   bodyTimeoutMs: 30_000,
   idleTimeoutMs: 75_000,
-  /** Request bodies in memory over all connections. More: 503 with Retry-After. */
+  /** Request bodies of all connections, with enough memory. More: 503 with Retry-After. */
   bodyBytesInFlightMax: 128 * MIB,
   /** The same for the routes that need no credentials. */
   publicBodyBytesInFlightMax: 4 * MIB,
@@ -452,25 +446,25 @@ export const limits = {
   timeoutsPerTurnMax: 32,
 
   /**
-   * HTTP/2 streams of one connection and of all. More: REFUSED_STREAM, effect none. Each connection
-   * may always have `streamsPerConnectionMin`, so that busy clients cannot lock out other ones. The
-   * limit of a connection is above that of all, because clients would wait at it without an error.
+   * HTTP/2 streams of one connection and, with enough memory, of all. More: REFUSED_STREAM, effect
+   * none. Each connection may always have `streamsPerConnectionMin`, so that busy clients cannot lock
+   * out other ones. The limit of a connection is above that of all, because clients would wait at it
+   * without an error.
    */
   streamsPerConnectionMax: 16_384,
   streamsPerConnectionMin: 16,
   streamsMax: 8_192,
   /**
    * HTTP/2 request bodies above 64 KiB may together fill this share of `bodyBytesInFlightMax`, and
-   * each connection may always send a few. Further ones wait for a flow-control window, unless half
-   * of the connection's running uploads have been silent for `bodyStallMs`.
+   * each connection may always send a few, if those fit. Further ones wait for a flow-control window,
+   * unless half of the connection's running uploads have been silent for `bodyStallMs`.
    */
   longBodiesShare: 0.25,
   longBodiesPerConnectionMin: 8,
   bodyStallMs: 400,
   /**
-   * Answers that wait for their clients. Near this limit, the long reads and watches of the largest
-   * callers wait, unless one of their clients has read nothing for `unsentStallMs`. More: the
-   * answers that have been unread for the longest time are given up.
+   * Answers that wait for their clients or the disk, with enough memory. Near this limit, long reads
+   * and watches wait, and answers of which nothing was read for `unsentStallMs` are given up.
    */
   unsentBytesMax: 128 * MIB,
   unsentStallMs: 5_000,

@@ -17,6 +17,7 @@ export * from "./duration.ts";
 export * from "./file_copies.ts";
 export * from "./half_sip_hash.ts";
 export * from "./limits.ts";
+export * from "./memory_budget.ts";
 export * from "./meters.ts";
 export * from "./order.ts";
 export * from "./output.ts";

@@ -64,7 +64,7 @@ export function withReserve(max: number): number {
 
 export class Pool {
   readonly name: PoolName;
-  readonly max: number;
+  max: number;
   readonly #held = new Map<Account, number>();
   #used = 0;
   #refusals = 0;

@@ -105,8 +105,10 @@ export interface Process {
    * cancels what has not happened yet.
    */
   returnMemory?(signal?: AbortSignal): void;
-  /** Begins a full garbage collection, which runs in small steps. */
-  collectGarbage?(): void;
+  /** Does the same at once, which stops the process for about a millisecond per MiB of its heap. */
+  freeMemoryNow?(): void;
+  /** The memory that counts towards the limit. Cheap enough for a hundred calls in a second. */
+  privateBytes?(): number | undefined;
 }
 
 // --- Disk -------------------------------------------------------------------------------------
@@ -413,6 +415,8 @@ export type TlsListenOptions = {
    * Called for each client that failed the handshake, or exceeded a limit on unfinished handshakes.
    */
   readonly refused: (remote: Address, reason: string) => void;
+  /** The unfinished handshakes while no connection is free. By default, what `limits` allows. */
+  readonly handshakesMax?: number | undefined;
   /**
    * How many more connections the server would take. Handshakes may use their places, because a
    * handshake does not tell its caller, and a limit would hit the others at the same address.

@@ -22,6 +22,8 @@ const FEATURES = {
   keptTypes: 5,
   /** A transaction may have `limits.transactionOperationsCeiling` checks and steps. */
   largeTransactions: 5,
+  /** Leases and remembered requests are limited by the quota for keys, and so by the memory. */
+  memoryBudget: 5,
   /** Nodes send notices, reports and codes of refusals. It depends on the level of both nodes. */
   typedMessages: 5,
 };

@@ -376,7 +376,7 @@ class Resources {
     const memoryLimitBytes = memoryOf(storage, process);
     const diskSizeBytes = diskBytesOf(this.#node);
     return this.#measured = {
-      residentBytes,
+      residentBytes: process.privateBytes?.() ?? residentBytes,
       ...memoryLimitBytes !== undefined && { memoryLimitBytes },
       ...openFiles !== undefined && { openFiles },
       ...diskSizeBytes !== undefined && { diskSizeBytes },

@@ -7,6 +7,7 @@ import {
   type ChangeNotifier,
   type Clock,
   err,
+  type MemoryBudget,
   ok,
   type PublicKeyBytes,
   type Result,
@@ -267,8 +268,8 @@ export class Node implements Replica {
     return this.#parts.origin();
   }
 
-  get bufferShare(): number {
-    return this.#parts.memory.bufferShare;
+  get budget(): MemoryBudget {
+    return this.#parts.budget;
   }
 
   get hasHung(): boolean {

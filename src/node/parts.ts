@@ -4,7 +4,7 @@
  * whose name begins with `on`. So the dependencies form no cycle. The layering test checks this.
  */
 
-import { err, limits } from "../base/mod.ts";
+import { err, limits, type MemoryBudget } from "../base/mod.ts";
 import type { Links, PeerReport } from "../consensus/peers/mod.ts";
 import { type Index, Raft, TERM_ID_BYTES } from "../consensus/raft/mod.ts";
 import { type DataDirectory, describeStorageError, type StorageError } from "../storage/mod.ts";
@@ -44,6 +44,7 @@ export type OpenedNodeResources = {
   readonly formers: FormerHistories;
   readonly state: StartState;
   readonly level: ClusterFormatLevel;
+  readonly budget: MemoryBudget;
 };
 
 /** Ticks per election timeout. */
@@ -61,7 +62,7 @@ export function createParts(
   },
 ) {
   const { self, ports: { clock, hash, log } } = node;
-  const { directory, links, registry, starts, formers, level } = opened;
+  const { directory, links, registry, starts, formers, level, budget } = opened;
   const tickMs = node.timing.electionTimeoutMs / ELECTION_TICKS;
   const halt: LoopControl["halt"] = (reason, how) => loop.halt(reason, how);
   const isStopped = () => loop.isStopped();
@@ -76,7 +77,7 @@ export function createParts(
   const replica = new ReplicaState(raft);
   const reads = new Reads();
   const proposals = new Proposals();
-  const memory = new MemoryReleaseScheduler(node.ports, node.storage.memoryBytes);
+  const memory = new MemoryReleaseScheduler(node.ports);
   memory.loaded(opened.state.kv.sizeBytes + opened.state.kv.tableBytes);
   const serving = new Serving({ node, clock, raft, halt, isStopped, reads, proposals });
   const hooks: ApplierHooks = {
@@ -116,7 +117,7 @@ export function createParts(
   // as backups. Healthy nodes should do that work instead.
   const refusal = () => serving.outage && Promise.resolve(err(serving.outage));
   const context: NodeContext = {
-    ...{ node, self, clock, log, directory, raft, replica, links, level, halt, isStopped },
+    ...{ node, self, clock, log, budget, directory, raft, replica, links, level, halt, isStopped },
     state: () => applier.kv,
     activity: () => applier.applied + reads.begun,
     origin: () => originOf({ node, registry, raft }),
@@ -216,7 +217,7 @@ type RaftEvents = {
 
 function createRaft(
   options: NodeOptions,
-  { directory, registry }: OpenedNodeResources,
+  { directory, registry, budget }: OpenedNodeResources,
   { onLeaderLost, onUnreadable }: RaftEvents,
 ): Raft {
   const { heartbeatIntervalMs, electionTimeoutMs } = options.timing;
@@ -228,9 +229,14 @@ function createRaft(
     random: options.ports.random,
     termId: () => options.ports.random.bytes(TERM_ID_BYTES),
     isOutranked: onLeaderLost,
+    inflightBytesMax: budget.writeBytesMax,
     stored: {
       keptBytes: options.storage.logMemoryBytes ??
-        Math.min(limits.logMemoryBytes, options.storage.snapshotBytes / 8),
+        Math.min(
+          limits.logMemoryBytes,
+          budget.writeBytesMax / 2,
+          options.storage.snapshotBytes / 8,
+        ),
       read: (from, terms, purpose) => {
         const read = directory.wal.read(from, terms, purpose);
         if (read.ok) return read;

@@ -15,6 +15,7 @@ import {
   err,
   FileCopies,
   listenFailureText,
+  type MemoryBudget,
   NetworkError,
   ok,
   replaceFileEvenIfFull,
@@ -65,6 +66,7 @@ export type ClientApi = {
 export type ClientConnectionLimit = {
   readonly connectionsMax: number;
   readonly openFilesMax?: number;
+  readonly budget: MemoryBudget;
 };
 
 type Backend = ClientConnectionLimit & {
@@ -115,14 +117,14 @@ export async function openClientApi(
  */
 export async function serveProbesWhileLoading(
   options: KevaNodeOptions,
-  budget: ClientConnectionLimit,
+  limit: ClientConnectionLimit,
 ): Promise<Result<LoadingServer, string>> {
   const authority = await authorityOptions(options);
   const issued = authority ? await credentialsWhileLoading(authority) : ok(undefined);
   if (!issued.ok) return issued;
-  const network = new ClientPort({ ...options, ...budget, tls: portTls(options, issued.value) });
+  const network = new ClientPort({ ...options, ...limit, tls: portTls(options, issued.value) });
   try {
-    return ok(await serveWhileLoading({ ...httpOptions(options, budget), network }));
+    return ok(await serveWhileLoading({ ...httpOptions(options, limit), network }));
   } catch (error) {
     if (!(error instanceof NetworkError)) throw error;
     return err(error.reason);
@@ -146,11 +148,12 @@ async function authorityOptions(
 
 function httpOptions(
   { config, ports, log }: KevaNodeOptions,
-  { connectionsMax }: ClientConnectionLimit,
+  { connectionsMax, budget }: ClientConnectionLimit,
 ): Omit<HttpOptions, "network" | "service"> {
   const { connectionsPerAddressMax } = config.limits;
   return {
     dated: true,
+    budget,
     clock: ports.clock,
     log,
     address: listenAddresses(config).clients,
@@ -214,16 +217,15 @@ async function policyOf(
 
 async function serveClients(
   nodeOptions: KevaNodeOptions,
-  { node, service, hold, connectionsMax, openFilesMax, clusterTls, policy }:
+  { node, service, hold, connectionsMax, budget, openFilesMax, clusterTls, policy }:
     & Backend
     & Pick<ClientApi, "clusterTls" | "policy">
     & Required<Pick<HttpOptions, "service" | "hold">>,
 ): Promise<Result<Pick<ClientApi, "http" | "certificate">, StartError>> {
   const { config, ports, log, tls: nodeTls } = nodeOptions;
-  const options = { ...httpOptions(nodeOptions, { connectionsMax }), service, hold };
+  const options = { ...httpOptions(nodeOptions, { connectionsMax, budget }), service, hold };
   const tls = portTls(nodeOptions, clusterTls?.credentials);
-  const isMemoryShort = () => service.bufferShare < 1;
-  const network = new ClientPort({ ports, log, tls, connectionsMax, isMemoryShort });
+  const network = new ClientPort({ ports, log, tls, connectionsMax, budget });
   try {
     const http = await serveHttp({ ...options, network });
     clusterTls?.start({ listener: network, counters: http.counters });

@@ -9,6 +9,7 @@ import {
   limits,
   type Listener,
   type Log,
+  type MemoryBudget,
   type Network,
   type TlsCredentials,
   type TlsListener,
@@ -26,7 +27,7 @@ export type ClientPortOptions = {
   };
   readonly log: Log;
   readonly connectionsMax: number;
-  readonly isMemoryShort?: () => boolean;
+  readonly budget?: Pick<MemoryBudget, "handshakesMax">;
   /** Undefined: without TLS. */
   readonly tls: ClientPortTls | undefined;
 };
@@ -53,13 +54,13 @@ export class ClientPort {
     accept: (connection: Connection) => void,
     counters: TlsCounters,
   ): Promise<Listener> {
-    const { ports: { network, tlsNetwork }, log, tls, connectionsMax, isMemoryShort } =
-      this.#options;
+    const { ports: { network, tlsNetwork }, log, tls, connectionsMax, budget } = this.#options;
     if (tls === undefined) return await network.listen(address, accept);
     this.#listener = await tlsNetwork.listen(address, {
       ...tls,
       accept,
-      freeConnections: () => isMemoryShort?.() ? 0 : Math.max(0, connectionsMax - counters.open),
+      handshakesMax: budget?.handshakesMax,
+      freeConnections: () => Math.max(0, connectionsMax - counters.open),
       // Logged at debug level only, so that strangers cannot fill the log.
       refused: ({ host }, reason) => {
         counters.handshakesFailed++;

@@ -28,7 +28,7 @@ import {
   serveProbesWhileLoading,
 } from "./client_api.ts";
 import { LoadProgress } from "./loading.ts";
-import { type Node, type NodeMember, type StartError, startNode } from "../node/mod.ts";
+import { budgetOf, type Node, type NodeMember, type StartError, startNode } from "../node/mod.ts";
 import { groupKeysByNode, KeyRing, planUpgradeRule } from "../api/service/mod.ts";
 import type { KevaNodeOptions } from "./options.ts";
 
@@ -94,12 +94,15 @@ export class KevaNode {
     const halt = { isPermanent: false };
     const reserved = limits.openFilesReserved +
       (config.tls === undefined ? 0 : limits.halfOpenClientsMax);
-    const { busyFilesMax, ...files } = affordable(
-      config.limits.connectionsMax,
+    const memory = { ...config.storage, ...config.limits };
+    const budget = budgetOf(memory, ports.process);
+    const { busyFilesMax, ...opened } = affordable(
+      Math.min(config.limits.connectionsMax, budget.connectionsMax),
       reserved,
       ports.process,
       log,
     );
+    const files = { ...opened, budget };
     const endpoint = keys && ports.secureNetwork.as(keys.privateKeyPem);
     let privateKey = keys?.privateKeyPem ?? "";
     const backup = backupPlan(options);
@@ -153,7 +156,7 @@ export class KevaNode {
         electionTimeoutMs: config.self.electionTimeoutMs,
         heartbeatIntervalMs: config.timing.heartbeatIntervalMs,
       },
-      storage: { ...config.storage, busyFilesMax },
+      storage: { ...memory, busyFilesMax },
       ...backup && { backup },
       backupRecipients: recipients.length > 0 ? recipients : isClearText ? null : undefined,
       onLoad: (part, step) => loading.read(part, step),
@@ -278,7 +281,7 @@ function affordable(
   reserved: number,
   process: Process,
   log: Log,
-): ClientConnectionLimit & { readonly busyFilesMax: number } {
+): Omit<ClientConnectionLimit, "budget"> & { readonly busyFilesMax: number } {
   const spare = process.spareFiles(wanted + reserved + limits.busyValueFilesMax);
   const connections = Math.max(CONNECTIONS_MIN, spare - reserved);
   if (connections >= wanted) {

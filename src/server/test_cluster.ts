@@ -127,11 +127,12 @@ export class TestCluster {
     const port = this.#reserved[this.names.indexOf(name)]?.port;
     const inside = this.#network.at(config.self.address);
     const network = withRealPort(inside, { real: this.#ports.network, port });
-    // Returning memory starts a timer, which fails a test that ends while the cluster runs on.
+    // Looking after the memory starts timers, which fail a test that ends while the cluster runs on.
     // Counting the spare files takes long, and only a real port needs them.
     const process = {
       ...this.#ports.process,
       returnMemory: () => {},
+      privateBytes: () => undefined,
       ...port === undefined && { spareFiles: (enough: number) => enough },
     };
     const ports = { ...this.#ports, disk, network, process };

@@ -8,6 +8,7 @@ import {
   latin1Bytes,
   latin1Text,
   type Log,
+  type MemoryBudget,
   NetworkError,
   utf8,
 } from "../../src/base/mod.ts";
@@ -31,6 +32,7 @@ import { VirtualClock } from "../support/virtual_clock.ts";
 
 export type Options = {
   readonly limits?: Partial<HttpLimits>;
+  readonly budget?: Partial<MemoryBudget>;
   readonly valueBytesMax?: number;
   readonly transactionOperationsMax?: number | undefined;
   /** Requests without credentials are refused. */
@@ -41,7 +43,7 @@ export type Options = {
   /** Split the transmitted bytes into random pieces. */
   readonly fragment?: boolean;
   /** What each accepted connection reports as the size of its buffers. */
-  readonly bufferBytes?: number;
+  readonly bufferBytes?: () => number;
 };
 
 export class Harness {
@@ -64,6 +66,7 @@ export class Harness {
     const fragment = options.fragment ?? false;
     const network = new SimNetwork(clock, new SeededRandom(1), { fragment });
     const replica = new FakeReplica();
+    replica.budget = { ...replica.budget, ...options.budget };
     const logged: string[] = [];
     const log = logTo(logged);
     const hash = nativeHash();
@@ -95,7 +98,12 @@ export class Harness {
         listen: (address, accept) =>
           network.on("server").listen(
             address,
-            (one) => accept(Object.assign(one, { bufferBytes: options.bufferBytes })),
+            (one) =>
+              accept(
+                Object.defineProperty(one, "bufferBytes", {
+                  get: options.bufferBytes ?? (() => 0),
+                }),
+              ),
           ),
       },
       clock,

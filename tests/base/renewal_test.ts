@@ -20,7 +20,8 @@ const HOLDERS = {
     const [begin, end] = [(_, one) => limit.enter(one), (_, one) => limit.leave(one)];`,
   "unsent answers": `
     const { UnsentAnswers } = await import(${source("api/http/unsent_answers.ts")});
-    const answers = new UnsentAnswers(1_000, { now: () => 0 });
+    const { Pool } = await import(${source("base/pool.ts")});
+    const answers = new UnsentAnswers(new Pool("answers", 1_000), { now: () => 0 });
     const [begin, end] = [(_, one) => answers.count(one, 1), (_, one) => answers.count(one, 0)];`,
 };
 

@@ -29,12 +29,14 @@ clusterTest(
 );
 
 clusterTest(
-  "a small node has as much room for request bodies as in earlier releases",
-  { nodes: 1, settings: `[storage]\nmemory_bytes = ${400 * MIB}\n` },
+  "a node that has too little memory says so, and works with the least limits",
+  { nodes: 1, settings: `[storage]\nmemory_bytes = ${200 * MIB}\n` },
   async ({ cluster }) => {
     await cluster.start();
-    const metrics = textOf((await cluster.node("n1").client.request("GET", "/metrics")).body);
-    assert.match(metrics, RegExp(`^keva_pool_limit{pool="bodies"} ${128 * MIB}$`, "m"));
+    const node = cluster.node("n1");
+    await node.process?.line(/too little memory.* has="200 MiB" lacks="5[56]/);
+    const metrics = textOf((await node.client.request("GET", "/metrics")).body);
+    assert.match(metrics, /^keva_pool_limit{pool="connections"} 170$/m);
   },
 );
 

@@ -1,6 +1,6 @@
 /** A Replica without a log and peers. It applies commands immediately. Tests can set its answers. */
 
-import { ChangeNotifier, err, ok, type Result, Secret } from "../../src/base/mod.ts";
+import { ChangeNotifier, err, memoryBudget, ok, type Result, Secret } from "../../src/base/mod.ts";
 import {
   type Command,
   encodeCommand,
@@ -30,6 +30,7 @@ const REMOVED = { isComplete: true, voters: ["n1"] };
 export class FakeReplica implements Replica {
   readonly id = "n1";
   readonly hasJoined = false;
+  budget = memoryBudget();
   /** If set, all calls fail with it. */
   failure: Failure | null = null;
   /** If set, all answers wait for it. */

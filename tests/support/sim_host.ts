@@ -49,7 +49,8 @@ export class SimHost {
     spareFiles: (enough) => enough,
     memoryLimitBytes: () => this.#machine?.memoryBytes,
     returnMemory: () => {},
-    collectGarbage: () => {},
+    freeMemoryNow: () => {},
+    privateBytes: () => 0,
   } satisfies Required<Process>;
   readonly #machine: Machine | undefined;
   /** How many milliseconds the wall clock of this machine is ahead. */

@@ -31,10 +31,14 @@ const BUFFER_FLAGS = "--external-memory-max-growing-factor=1.04" +
 
 /**
  * For `deno compile` and `deno run`. No file in the working directory configures Deno. The datagram
- * socket for systemd (src/server/platform/process/systemd.ts) needs `--unstable-net`.
+ * socket for systemd (src/server/platform/process/systemd.ts) needs `--unstable-net`, and a node near its
+ * memory limit needs `--expose-gc`.
  */
 export const FLAGS = ["--quiet", "--no-config", "--no-lock", "--no-check", "--no-prompt"]
-  .concat("--unstable-net", `--v8-flags=${HEAP_FLAGS},${GARBAGE_FLAGS},${BUFFER_FLAGS}`);
+  .concat(
+    "--unstable-net",
+    `--v8-flags=${HEAP_FLAGS},${GARBAGE_FLAGS},${BUFFER_FLAGS},--expose-gc`,
+  );
 
 /**
  * Adapts the flags to Deno 2.7. Its V8 lacks `GARBAGE_FLAGS`, and has to be told to count buffers.

@@ -2,7 +2,9 @@
 
 import { LIMITS as denoKv } from "../../src/api/deno_kv/messages.ts";
 import { limits } from "../../src/base/limits.ts";
+import { type MemoryBudget, memoryBudget } from "../../src/base/memory_budget.ts";
 import { PORT_STANDARD } from "../../src/client/mod.ts";
+import { leasesMaxFor, requestsBytesMaxFor } from "../../src/state/kv/quota.ts";
 import { generatedFrom, table } from "./markdown.ts";
 
 const PORTS = [
@@ -14,9 +16,15 @@ const PORTS = [
 const OTHER_PORTS = `All ports are TCP. \`keva dev\` uses 3801 to 3803 and 3811 to 3813. An endpoint
 without a port means port ${PORT_STANDARD}.`;
 
-const INTRODUCTION = `Where a [setting](settings.md#limits) is named, the figure is its default. All
+const INTRODUCTION = `Where a [setting](settings.md#limits) is named, the figure is its default.
+Some limits [depend on the memory](#limits-by-memory). All
 items must also fit into [the quota](operations.md#the-quota). [Pools](sharing.md#pools) says what
 happens when callers compete for a limit.`;
+
+const BY_MEMORY = `A node with little [memory](production.md#memory) has lower limits. The quota for
+keys, the leases and the idempotency keys follow the smallest member. A larger \`storage.cache_bytes\`
+or \`limits.value_bytes_max\` leaves less for keys.`;
+const MEMORIES_MIB = [256, 512, 1_024, 2_048, 4_096, 16_384];
 
 const SIZES = [["MiB", 2 ** 20], ["KiB", 2 ** 10], ["bytes", 1]] as const;
 const TIMES = [["years", 365 * 86_400e3], ["days", 86_400e3], ["hours", 3_600e3], [
@@ -37,7 +45,30 @@ export function limitsPage(): string {
     "## Limits",
     INTRODUCTION,
     table(["what", "at most"], rows),
+    "## Limits by memory",
+    BY_MEMORY,
+    memoryTable(),
   ].join("\n\n");
+}
+
+function memoryTable(): string {
+  const mib = (bytes: number) => `${count(Math.floor(bytes / 2 ** 20))} MiB`;
+  const rows: Record<string, (budget: MemoryBudget) => string> = {
+    "quota for keys": (one) => mib(one.keyBytesMax),
+    "connections": (one) => count(Math.min(one.connectionsMax, limits.connectionsMax)),
+    "HTTP/2 streams": (one) => count(one.streamsMax),
+    "watches": (one) => count(one.watchesMax),
+    "leases": (one) => count(leasesMaxFor(one.keyBytesMax)),
+    "idempotency keys per caller": (one) => mib(requestsBytesMaxFor(one.keyBytesMax)),
+    "request bodies": (one) => mib(one.bodyBytesMax),
+    "writes under way": (one) => mib(one.writeBytesMax),
+    "unread answers": (one) => mib(one.unsentBytesMax),
+  };
+  const budgets = MEMORIES_MIB.map((one) => memoryBudget({ memoryBytes: one * 2 ** 20 }));
+  return table(
+    ["memory", ...MEMORIES_MIB.map((one) => one < 1_024 ? `${one} MiB` : `${one / 1_024} GiB`)],
+    Object.entries(rows).map(([what, limitOf]) => [what, ...budgets.map(limitOf)]),
+  );
 }
 
 function groups(): Record<string, readonly (readonly [what: string, limit: string])[]> {
@@ -58,7 +89,10 @@ function groups(): Record<string, readonly (readonly [what: string, limit: strin
         }`,
       ],
       ["delimiter of a list", size(l.delimiterBytesMax)],
-      ["configuration to import, export or run with", size(l.configurationBytesMax)],
+      [
+        "configuration to import, export or run with",
+        `${size(l.configurationBytesMax)}; ${size(l.valueBytesCeiling)} in one file to import`,
+      ],
       [
         "file that is imported at one revision",
         `${count(l.importSettingsMax)} settings and ${size(l.importFileBytesMax)}`,
@@ -118,7 +152,7 @@ function groups(): Record<string, readonly (readonly [what: string, limit: strin
           size(l.publicBodyBytesInFlightMax)
         } of bodies`,
       ],
-      ["writes under way", `${size(l.writeBytesMax)}; ${size(l.callerWriteBytesMax)} per caller`],
+      ["writes under way", `${size(l.writeBytesMax)}; half of it per caller`],
       ["unread answers", size(l.unsentBytesMax)],
       ["watches", `${count(l.watchesMax)}; ${count(l.readinessWatchesMax)} of gRPC's health check`],
       [
@@ -128,7 +162,7 @@ function groups(): Record<string, readonly (readonly [what: string, limit: strin
       [
         "HTTP/2 bodies above 64 KiB at once",
         `${Math.floor(l.bodyBytesInFlightMax * l.longBodiesShare / l.valueBytesMax)}, but always ` +
-        `${l.longBodiesPerConnectionMin} per connection`,
+        `${l.longBodiesPerConnectionMin} per connection; fewer with less room for bodies`,
       ],
     ],
     "A connection": [

@@ -22,7 +22,7 @@ storage:
   # If this is empty, Kubernetes takes its default class.
   className: ""
 
-# All keys are in memory, and their quota follows from the limit: 1 GiB holds 390 MiB. Kubernetes
+# All keys are in memory, and their quota follows from the limit: 1 GiB holds 188 MiB. Kubernetes
 # reserves the whole limit, unless you request less.
 resources:
   requests:

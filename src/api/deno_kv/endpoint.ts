@@ -61,7 +61,7 @@ async function handle(
   }
   const { outage, outageMs } = service;
   if (outage !== null && outageMs < REBALANCE_MS) return problem(outage);
-  const answer = await run(request.body, { service, caller, database: new Database(name) });
+  const answer = await run(request, { service, caller, database: new Database(name) });
   return answer.ok ? answer.value : problem(answer.error);
 }
 
@@ -90,8 +90,9 @@ async function open(request: Request, turns: Pauser, name: string): Promise<Resp
 /** The protocol versions that a client supports. Clients of version 1 send no body. */
 async function offeredVersions(body: Uint8Array, turns: Pauser): Promise<readonly number[]> {
   if (body.length === 0) return [1];
-  const json = await parseJsonBody(body, turns);
-  return offerSchema.safeParse(json.ok && json.value).data?.supportedVersions ?? [];
+  const json = await parseJsonBody({ body }, turns);
+  return offerSchema.safeParse(json.ok && json.value.ok && json.value.value).data
+    ?.supportedVersions ?? [];
 }
 
 /** The id of a database: a UUID from the FNV-1a hash of its name. Clients only echo it. */

@@ -1,4 +1,4 @@
-/** The three operations of KV Connect. Each takes a request body and returns the response. */
+/** The three operations of KV Connect. Each takes a request and returns the response. */
 
 import {
   concat,
@@ -6,6 +6,7 @@ import {
   err,
   lengthOf,
   limits,
+  MEMORY_COSTS,
   NetworkError,
   ok,
   type Result,
@@ -13,14 +14,16 @@ import {
 } from "../../base/mod.ts";
 import { versionstampOf } from "../../model/mod.ts";
 import type { Caller, KeyValue, Service } from "../service/mod.ts";
+import { reserveDecoded } from "../http/body_memory.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
+import type { Request } from "../http/request.ts";
 import {
   allOrNothingStream,
   NO_PROXY_BUFFERING,
   type Response,
   type ResponseStream,
 } from "../http/response.ts";
-import { decodeMessage, encodeMessage, MessageEncoder } from "../protobuf/codec.ts";
+import { decodeMessageWithCause, encodeMessage, MessageEncoder } from "../protobuf/codec.ts";
 import type { Decoded, Schema } from "../protobuf/schema.ts";
 import { streamedListOf } from "../protobuf/streamed_items.ts";
 import type { Database } from "./database.ts";
@@ -52,14 +55,14 @@ export const UNKNOWN_OUTCOME_RESPONSE: Response = {
   body: EMPTY,
 };
 
-export const OPERATIONS: ReadonlyMap<string, (body: Uint8Array, call: Call) => Answer> = new Map([
+export const OPERATIONS: ReadonlyMap<string, (request: Request, call: Call) => Answer> = new Map([
   ["snapshot_read", read],
   ["atomic_write", write],
   ["watch", watch],
 ]);
 
-async function read(body: Uint8Array, { service, caller, database }: Call): Answer {
-  const wanted = parse(READ_INPUT, body, (read) => database.rangesOf(read));
+async function read(request: Request, { service, caller, database }: Call): Answer {
+  const wanted = parse(READ_INPUT, request, (read) => database.rangesOf(read));
   const found = wanted.ok ? await service.readRanges(caller, wanted.value) : wanted;
   if (!found.ok) return found;
   const entryOf = ({ key, item }: KeyValue) => database.entryOf(key, item);
@@ -78,8 +81,8 @@ async function read(body: Uint8Array, { service, caller, database }: Call): Answ
   return ok({ status: 200, headers: HEADERS, body: null, stream });
 }
 
-async function write(body: Uint8Array, { service, caller, database }: Call): Answer {
-  const wanted = parse(WRITE_INPUT, body, (write) => database.transactionOf(write));
+async function write(request: Request, { service, caller, database }: Call): Answer {
+  const wanted = parse(WRITE_INPUT, request, (write) => database.transactionOf(write));
   const done = wanted.ok ? await service.transact(caller, wanted.value) : wanted;
   if (!done.ok) return done;
   const { failedCheck, revision } = done.value;
@@ -90,8 +93,8 @@ async function write(body: Uint8Array, { service, caller, database }: Call): Ans
 }
 
 /** Streams changes of keys. An error ends the stream; the client sees it when it reconnects. */
-async function watch(body: Uint8Array, { service, caller, database }: Call): Answer {
-  const wanted = parse(WATCH_INPUT, body, (watch) => database.keysOf(watch));
+async function watch(request: Request, { service, caller, database }: Call): Answer {
+  const wanted = parse(WATCH_INPUT, request, (watch) => database.keysOf(watch));
   const begun = wanted.ok ? await service.watchKeys(caller, wanted.value) : wanted;
   if (!begun.ok) return begun;
   const next = async (): Promise<Uint8Array | null> => {
@@ -117,12 +120,15 @@ async function watch(body: Uint8Array, { service, caller, database }: Call): Ans
 
 function parse<S extends Schema, T>(
   schema: S,
-  body: Uint8Array,
+  request: Request,
   convert: (message: Decoded<S>) => Result<T, HttpError>,
 ): Result<T, HttpError> {
-  const message = decodeMessage(schema, body);
-  if (message.ok) return convert(message.value);
-  return err(refusal("bodyInvalid", `The message is not valid: ${message.error}.`));
+  const decoded = decodeMessageWithCause(schema, request.body);
+  if (!decoded.ok) {
+    return err(refusal("bodyInvalid", `The message is not valid: ${decoded.error.message}.`));
+  }
+  const refused = reserveDecoded(request, decoded.value.elements * MEMORY_COSTS.operation);
+  return refused === null ? convert(decoded.value.message) : err(refused);
 }
 
 function responseOf(pieces: Uint8Array[]): Response {

@@ -250,6 +250,7 @@ function endpointOf(
       isSecure,
       header,
       anonymous,
+      reserve: (bytes: number) => arrived.reserve?.(bytes) ?? null,
     };
     return respond({ service, caller, options: {}, request });
   };
@@ -283,10 +284,14 @@ async function messageIn<S extends Schema>(
   body: Uint8Array,
   call: GrpcCallContext,
 ): Promise<Reply<Decoded<S>>> {
-  const { service, caller } = call;
+  const { service, caller, request } = call;
   const scale = Math.ceil(service.transactionOperationsMax / limits.transactionOperationsMax);
   const options = { reviver: exactNumberReviver, valuesMax: scale * limits.jsonValuesMax };
-  const json = isBlank(body) ? ok({}) : await parseJsonBody(body, service.turnsOf(caller), options);
+  const parsed = isBlank(body)
+    ? ok(ok({}))
+    : await parseJsonBody({ ...request, body }, service.turnsOf(caller), options);
+  if (!parsed.ok) return parsed;
+  const json = parsed.value;
   if (!json.ok) return err(refusal("bodyInvalid", `The body is not valid. ${json.error}`));
   const message = messageFromJson(schema, json.value);
   return message.ok ? message : err(invalidMessage(message.error));
@@ -299,6 +304,7 @@ async function messagesIn<S extends Schema>(
 ): Promise<Reply<Decoded<S>[]>> {
   const single = await messageIn(schema, body, call);
   if (single.ok) return ok([single.value]);
+  if (single.error.code === "memoryLimit") return single;
   const messages: Decoded<S>[] = [];
   for (let [start, lines] = [0, 0]; start < body.length; lines++) {
     if (lines === MESSAGES_MAX) {

@@ -3,9 +3,10 @@
  * is a cursor into the node's history of changes (`service/watch/range_watches.ts`).
  */
 
-import { compareBytes, limits, ok } from "../../base/mod.ts";
+import { compareBytes, err, limits, ok } from "../../base/mod.ts";
 import type {
   Change,
+  ChangeStream,
   Pauser,
   RangeWatchRequest,
   Service,
@@ -16,6 +17,7 @@ import type { MessageStream, Reply, StreamHandler } from "../grpc/method.ts";
 import { isFromGoClient } from "../http/go_client.ts";
 import { withCachedEncoding } from "../protobuf/codec.ts";
 import type { Decoded, Encodable } from "../protobuf/schema.ts";
+import { streamedListOf } from "../protobuf/streamed_items.ts";
 import { clientRequiresLeader, etcdError } from "./errors.ts";
 import { EVENT, type WATCH_CREATE, type WATCH_REQUEST, type WATCH_RESPONSE } from "./messages.ts";
 import { keysOf, toNonNegative } from "./operations.ts";
@@ -81,6 +83,11 @@ class WatchSession implements MessageStream<Response> {
   #arrived: Reply<readonly Request[] | null> | null = null;
   /** The final events, once `end` was called. */
   #last: Promise<StreamEvent<Watch>[]> | null = null;
+  /** The long revision that is being sent, with its further messages if it is sent in fragments. */
+  #long: {
+    readonly changes: ChangeStream;
+    readonly fragments?: AsyncGenerator<Reply<Response[]>, void>;
+  } | null = null;
 
   constructor(
     service: Service,
@@ -96,6 +103,9 @@ class WatchSession implements MessageStream<Response> {
   }
 
   async next(): Promise<Reply<Response[] | null>> {
+    const fragment = (await this.#long?.fragments?.next())?.value;
+    if (fragment) return fragment;
+    this.#long = null;
     while (this.#last === null) {
       // Each batch waits for its turn, or a stream that always has events would never let others in.
       await (this.#arrived === null ? this.#stream.wait() : this.#stream.yield());
@@ -116,6 +126,7 @@ class WatchSession implements MessageStream<Response> {
       if (!events.ok) return events;
       for (const event of events.value) this.#report(event, responses);
       if (responses.length > 0) return ok(responses);
+      if (this.#long !== null) return await this.next();
     }
     const responses: Response[] = [];
     for (const event of (await this.#last).splice(0)) this.#report(event, responses);
@@ -123,7 +134,9 @@ class WatchSession implements MessageStream<Response> {
   }
 
   heldBytes(): number {
-    return this.#stream.takenBytes;
+    const long = this.#long;
+    const fragmentBytes = long?.fragments ? FRAGMENT_BYTES : 0;
+    return this.#stream.takenBytes + (long?.changes.heldBytes() ?? 0) + fragmentBytes;
   }
 
   end(): void {
@@ -200,13 +213,21 @@ class WatchSession implements MessageStream<Response> {
     }
     const header = buildResponseHeader(service, event.revision);
     if (event.kind === "progress") return void responses.push({ header, watch_id });
-    const { watch, changes } = event;
+    const { watch } = event;
     // A watch that a compaction has overtaken still gets `prev_kv`, or a change would look like a new key.
     const compacted = Math.min(service.compacted, watch.from);
-    const parts = watch.allowsFragments ? fragmentsOf(changes, watch) : [changes];
+    const convert = (change: Change) => eventOf(change, watch, compacted);
+    if (event.kind === "longRevision") {
+      const { changes } = event;
+      const fragments = longFragments(changes, { header, watch_id }, convert);
+      this.#long = { changes, ...watch.allowsFragments && { fragments } };
+      if (watch.allowsFragments) return;
+      return void responses.push({ header, watch_id, events: streamedListOf(changes, convert) });
+    }
+    const parts = watch.allowsFragments ? fragmentsOf(event.changes) : [event.changes];
     for (const part of parts) {
       const events = ((part[0] as Change).revision > compacted && sharedEvents(part, watch)) ||
-        mapInBatches(part, (change) => eventOf(change, watch, compacted), this.#turns);
+        mapInBatches(part, convert, this.#turns);
       responses.push({ header, watch_id, events, fragment: part !== parts.at(-1) });
     }
   }
@@ -247,13 +268,29 @@ function eventOf(change: Change, { wantsPrevious }: Watch, compacted = 0): Event
   };
 }
 
-function fragmentsOf(changes: readonly Change[], { wantsPrevious }: Watch): Change[][] {
+/** The last fragment is held back until the next page shows whether another one follows. */
+async function* longFragments(
+  changes: ChangeStream,
+  common: Response,
+  convert: (change: Change) => Event,
+): AsyncGenerator<Reply<Response[]>, void> {
+  let rest: Change[] = [];
+  for await (const page of changes()) {
+    if (page === null) return yield err(changes.failure());
+    const parts = fragmentsOf([...rest, ...page]);
+    rest = parts.pop() ?? [];
+    for (const part of parts) yield ok([{ ...common, events: part.map(convert), fragment: true }]);
+  }
+  yield ok([{ ...common, events: rest.map(convert) }]);
+}
+
+function fragmentsOf(changes: readonly Change[]): Change[][] {
   const parts: Change[][] = [];
   let bytes = Infinity;
   for (const change of changes) {
-    const size = EVENT_BYTES + 2 * change.key.length +
-      (change.item?.value.length ?? 0) +
-      (wantsPrevious ? change.previous?.value.length ?? 0 : 0);
+    const { key, item, previous } = change;
+    const size = EVENT_BYTES + 2 * key.length + (item?.value.length ?? 0) +
+      (previous?.value.length ?? 0);
     if (bytes + size > FRAGMENT_BYTES) {
       parts.push([]);
       bytes = 0;

@@ -6,12 +6,14 @@ import {
   EMPTY,
   err,
   limits,
+  MEMORY_COSTS,
   ok,
   pooledBytes,
   type Result,
 } from "../../base/mod.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
-import type { RequestStream } from "../http/request.ts";
+import { reserveDecoded } from "../http/body_memory.ts";
+import type { Request, RequestStream } from "../http/request.ts";
 import { bigEndianU32At } from "../http2/frames.ts";
 import { decodeMessageWithCause, MessageEncoder } from "../protobuf/codec.ts";
 import { type Decoded, type Encodable, type Schema, TooManyError } from "../protobuf/schema.ts";
@@ -38,6 +40,7 @@ export function invalidMessage(cause: DecodeError): HttpError {
 export function decodeFrame<S extends Schema>(
   schema: S,
   frame: Uint8Array,
+  request: Pick<Request, "reserve"> = {},
 ): Result<Decoded<S>, HttpError> {
   const length = frame.length - MESSAGE_HEAD_BYTES;
   if (length < 0 || bigEndianU32At(frame, 1) !== length) {
@@ -46,8 +49,10 @@ export function decodeFrame<S extends Schema>(
   if (frame[0] !== 0) {
     return err(refusal("notImplemented", "Send the message without compression."));
   }
-  const message = decodeMessageWithCause(schema, frame.subarray(MESSAGE_HEAD_BYTES));
-  return message.ok ? message : err(invalidMessage(message.error));
+  const decoded = decodeMessageWithCause(schema, frame.subarray(MESSAGE_HEAD_BYTES));
+  if (!decoded.ok) return err(invalidMessage(decoded.error));
+  const refused = reserveDecoded(request, decoded.value.elements * MEMORY_COSTS.operation);
+  return refused === null ? ok(decoded.value.message) : err(refused);
 }
 
 /** Returns a function that reads the next batch of request messages, or null after the last one. */

@@ -106,7 +106,7 @@ export function unaryEndpoint<const In extends Schema, const Out extends Schema>
 ): Endpoint {
   return endpointOf(method, "unary", async (call) => {
     const { request } = call;
-    const input = decodeFrame(method.input, request.body);
+    const input = decodeFrame(method.input, request.body, request);
     const reply = input.ok ? await run(input.value, call) : input;
     if ("ok" in reply) return unaryResponse(method, request, reply);
     const response = reply.reply.then((late) => unaryResponse(method, request, late));
@@ -144,7 +144,7 @@ export function serverStreamingEndpoint<const In extends Schema, const Out exten
 ): Endpoint {
   return endpointOf(method, "server_stream", async (call) => {
     const { request } = call;
-    const input = decodeFrame(method.input, request.body);
+    const input = decodeFrame(method.input, request.body, request);
     const opened = input.ok ? await open(input.value, call) : input;
     if (!opened.ok) return failure(method, request, opened.error);
     return streamOf(method.output, opened.value, method.translator?.(request));

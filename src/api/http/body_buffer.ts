@@ -81,6 +81,25 @@ export class BodyBuffer {
     return body;
   }
 
+  /**
+   * Reserves memory for what a handler makes of the body, until `release`. One request counts at most
+   * as two thirds of the pool, or a small node would refuse the largest one however often it is sent.
+   */
+  reserveDecoded(bytes: number): HttpError | null {
+    const heldBytes = this.#reserved.reduce((sum, [, one]) => sum + one, 0);
+    const leftBytes = Math.floor(this.#memory.pool.max * 2 / 3) - heldBytes;
+    const refused = this.#reserve(Math.max(0, Math.min(bytes, leftBytes)));
+    // Otherwise requests that arrive together could all be refused for each other.
+    if (refused !== null) this.release();
+    return refused;
+  }
+
+  #reserve(bytes: number): HttpError | null {
+    const refused = this.#memory.reserve(this.#sender, bytes);
+    if (refused === null) this.#reserved.push([this.#sender, bytes]);
+    return refused;
+  }
+
   /** Releases the reserved memory, when all requests are answered or the connection is closed. */
   release(): void {
     if (this.#reserved.length === 0) return;
@@ -110,9 +129,8 @@ export class BodyBuffer {
     const capacity = Math.min(this.#lengthMax, Math.max(first, 2 * needed));
     const more = capacity - this.#capacity;
     if (!this.#sender.isPublic || capacity > UNCOUNTED_BYTES_MAX) {
-      const refused = this.#memory.reserve(this.#sender, more);
+      const refused = this.#reserve(more);
       if (refused !== null) return refused;
-      this.#reserved.push([this.#sender, more]);
     }
     this.#capacity = capacity;
     if (capacity <= this.#bytes.length) return null;

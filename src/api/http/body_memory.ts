@@ -4,11 +4,21 @@
  * bodies could shut out all other clients.
  */
 
-import { type Account, limits, Pool } from "../../base/mod.ts";
+import { type Account, limits, MEMORY_COSTS, Pool } from "../../base/mod.ts";
 import { type HttpError, refusal } from "./errors.ts";
+import type { Request } from "./request.ts";
 
 /** Who sends a body. Anybody can send one to a public route, so those have a pool of their own. */
 export type BodySender = { readonly account: Account; readonly isPublic: boolean };
+
+/**
+ * Counts the memory of a decoded body, which can be forty times its length. Returns an error if the
+ * sender may not have that much more.
+ */
+export function reserveDecoded(request: Pick<Request, "reserve">, bytes: number): HttpError | null {
+  const isCounted = bytes > MEMORY_COSTS.stream; // Less is part of the cost of each request.
+  return isCounted && request.reserve?.(Math.ceil(bytes / MEMORY_COSTS.bodyByte)) || null;
+}
 
 export class BodyMemoryBudget {
   readonly pool: Pool;

@@ -60,8 +60,6 @@ export type ServerContext = {
   readonly memory: BodyMemoryBudget;
   readonly answers: UnsentAnswers;
   readonly reads: ReadPacer;
-  /** The share of their usual limits that buffers may use. It is below 1 near the memory limit. */
-  readonly bufferShare?: (() => number) | undefined;
   /** The HTTP/2 streams beyond those that each connection may always have. */
   readonly streams: Pool;
   /** The number of HTTP/2 streams whose flow-control window was opened for a long body. */

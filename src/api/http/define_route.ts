@@ -127,7 +127,7 @@ async function parseAndRun<Key, Query, Body>(
     Object.assign(options, read?.(request));
   }
   const body = declared.body
-    ? await parseBody(declared.body, request.body, service.turnsOf(caller))
+    ? await parseBody(declared.body, request, service.turnsOf(caller))
     : ok(undefined as Body);
   if (!body.ok) return body;
   const input = { key: key.value, query: query.value, body: body.value, options };
@@ -150,15 +150,15 @@ export function parseParameters<Query>(
 
 async function parseBody<T>(
   { bytesMax = Infinity, valuesMax = limits.jsonValuesMax, parse }: JsonBody<T>,
-  bytes: Uint8Array,
+  request: Request,
   turns: Pauser,
 ): Promise<Parsed<T>> {
-  const body = await parse(
-    bytes.length > bytesMax
-      ? err("It is too long.")
-      : await parseJsonBody(bytes, turns, { valuesMax }),
-    turns,
-  );
+  const bytes = request.body;
+  const json = bytes.length > bytesMax
+    ? ok(err("It is too long."))
+    : await parseJsonBody(request, turns, { valuesMax });
+  if (!json.ok) return json;
+  const body = await parse(json.value, turns);
   await yieldIfBodyIsLarge(bytes, turns);
   return body;
 }

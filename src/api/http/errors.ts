@@ -212,7 +212,7 @@ const TABLE = {
   leaseLimit: row(
     507,
     "There are too many leases or items of a lease",
-    "Revoke leases that nobody needs, or use another one; this limit is fixed.",
+    "Revoke leases that nobody needs, or give the nodes more memory. For a full lease, use another one.",
   ),
   quotaExceeded: row(
     507,

@@ -1,29 +1,32 @@
 /** The limits of the HTTP server. Their defaults are in `base/limits.ts`. */
 
-import { limits } from "../../base/mod.ts";
+import { limits, type MemoryBudget, memoryBudget } from "../../base/mod.ts";
 import type { HostAllowlist } from "./hosts.ts";
 
-const DEFAULTS = {
-  targetBytesMax: limits.targetBytesMax,
-  headerBytesMax: limits.headerBytesMax,
-  headerFieldsMax: limits.headerFieldsMax,
-  connectionsMax: limits.connectionsMax,
-  connectionsPerAddressMax: limits.connectionsPerAddressMax,
-  refusedConnectionsMax: limits.refusedConnectionsMax,
-  headerTimeoutMs: limits.headerTimeoutMs,
-  bodyTimeoutMs: limits.bodyTimeoutMs,
-  idleTimeoutMs: limits.idleTimeoutMs,
-  lingerTimeoutMs: limits.lingerTimeoutMs,
-  bodyBytesInFlightMax: limits.bodyBytesInFlightMax,
-  pipelinedRequestsMax: limits.pipelinedRequestsMax,
-  responseBatchBytes: limits.responseBatchBytes,
-  streamsPerConnectionMax: limits.streamsPerConnectionMax,
-  streamsMax: limits.streamsMax,
-  unsentBytesMax: limits.unsentBytesMax,
-};
+function defaultsFor(budget: MemoryBudget) {
+  return {
+    targetBytesMax: limits.targetBytesMax,
+    headerBytesMax: limits.headerBytesMax,
+    headerFieldsMax: limits.headerFieldsMax,
+    connectionsMax: limits.connectionsMax,
+    connectionsPerAddressMax: limits.connectionsPerAddressMax,
+    /** The memory of all connections, with their buffers. */
+    connectionBytesMax: budget.shares.connections,
+    refusedConnectionsMax: limits.refusedConnectionsMax,
+    headerTimeoutMs: limits.headerTimeoutMs,
+    bodyTimeoutMs: limits.bodyTimeoutMs,
+    idleTimeoutMs: limits.idleTimeoutMs,
+    lingerTimeoutMs: limits.lingerTimeoutMs,
+    bodyBytesInFlightMax: budget.bodyBytesMax,
+    pipelinedRequestsMax: limits.pipelinedRequestsMax,
+    responseBatchBytes: limits.responseBatchBytes,
+    streamsPerConnectionMax: limits.streamsPerConnectionMax,
+    streamsMax: budget.streamsMax,
+  };
+}
 
 export type HttpLimits =
-  & { readonly [Name in keyof typeof DEFAULTS]: number }
+  & { readonly [Name in keyof ReturnType<typeof defaultsFor>]: number }
   & { readonly bodyBytesMax: number };
 
 export type HeadLimits = {
@@ -59,6 +62,10 @@ export function bodyBytesMaxAt(path: string, { bodyBytesMax, paths }: RequestLim
 }
 
 /** Builds the limits of a server. `bodyBytesMax` is the size limit of a stored value. */
-export function httpLimits(bodyBytesMax: number, overrides: Partial<HttpLimits>): HttpLimits {
-  return { ...DEFAULTS, bodyBytesMax, ...overrides };
+export function httpLimits(
+  bodyBytesMax: number,
+  overrides: Partial<HttpLimits>,
+  budget = memoryBudget(),
+): HttpLimits {
+  return { ...defaultsFor(budget), bodyBytesMax, ...overrides };
 }

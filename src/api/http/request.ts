@@ -1,6 +1,7 @@
 /** A request, and its body if that is read as a stream. */
 
 import type { Caller } from "../service/mod.ts";
+import type { HttpError } from "./errors.ts";
 
 /**
  * A request, independent of the connection on which it arrived.
@@ -31,6 +32,8 @@ export interface Request {
   readonly isCancelled?: boolean;
   /** 0 for HTTP/1.0, and 1 for HTTP/1.1. */
   readonly minorVersion?: number;
+  /** Counts the body as `bytes` longer until the request is answered, or says why it cannot. */
+  reserve?(bytes: number): HttpError | null;
   /** Returns the value of a header, or null. `name` must be in lower case. */
   header(name: string): string | null;
 }

@@ -1,6 +1,17 @@
-/** Limits the memory for answers that wait for their clients, over all connections and protocols. */
+/**
+ * Counts the answers that wait for their clients, over all connections and protocols. Long answers
+ * wait for room before they are built (`Scheduler`), so a client that reads is not cut off.
+ */
 
-import { type Account, type Clock, limits, Pool, Renewal } from "../../base/mod.ts";
+import {
+  type Account,
+  ANSWERS_MULTIPLE_MAX,
+  type Clock,
+  limits,
+  type Pool,
+  Renewal,
+} from "../../base/mod.ts";
+import { NEARLY_FULL } from "../service/mod.ts";
 
 /** An HTTP/2 stream or an HTTP/1.1 connection that has something to send. */
 export interface UnsentAnswer {
@@ -12,28 +23,22 @@ export interface UnsentAnswer {
 /** `readAt` is when the client last took a part of the answer, or when the answer began to wait. */
 type Counted = { readonly answer: UnsentAnswer; account: Account; bytes: number; readAt: number };
 
-/** With more of the pool in use, the long answers that are being built might not fit. */
-const NEARLY_FULL = 3 / 4;
-
 export class UnsentAnswers {
   readonly pool: Pool;
   readonly #clock: Pick<Clock, "now">;
-  readonly #share: () => number;
   #counted = new Map<UnsentAnswer, Counted>();
   readonly #renewal = new Renewal();
   /** The answers of each account, beginning with the one that has been unread for the longest time. */
   readonly #byAccount = new Map<Account, Set<Counted>>();
 
-  /** `share` tells how much of `bytesMax` may be used at present. */
-  constructor(bytesMax: number, clock: Pick<Clock, "now">, share = () => 1) {
-    this.pool = new Pool("answers", bytesMax);
+  constructor(pool: Pool, clock: Pick<Clock, "now">) {
+    this.pool = pool;
     this.#clock = clock;
-    this.#share = share;
   }
 
   /**
-   * Sets the bytes that an answer holds. Above the limit, the largest account loses the answers that
-   * have been unread for the longest time.
+   * Sets the bytes that an answer holds. Short answers wait for no room, so a flood of them can take
+   * the whole share. The largest account then loses those that have been unread for the longest time.
    */
   count(answer: UnsentAnswer, bytes: number): void {
     const { pool } = this;
@@ -43,9 +48,20 @@ export class UnsentAnswers {
     counted.bytes = bytes;
     pool.add(counted.account, more);
     if (bytes === 0) this.#remove(counted);
-    while (more > 0 && pool.used > pool.max * this.#share()) {
-      pool.countRefusal();
-      this.#longestUnread(pool.largest() as Account).answer.drop();
+    while (more > 0 && pool.used > ANSWERS_MULTIPLE_MAX * pool.max) {
+      const oldest = this.#longestUnread(pool.largest() as Account);
+      if (oldest === undefined) return; // All answers of that account wait for the disk.
+      this.#drop(oldest.answer);
+    }
+  }
+
+  /** While others may wait for room, the largest account loses the answers that it does not read. */
+  dropStalled(nowMs: number): void {
+    const { pool } = this;
+    while (pool.used > NEARLY_FULL * pool.max) {
+      const oldest = this.#longestUnread(pool.largest() as Account);
+      if (oldest === undefined || nowMs - oldest.readAt < limits.unsentStallMs) return;
+      this.#drop(oldest.answer);
     }
   }
 
@@ -59,16 +75,9 @@ export class UnsentAnswers {
     own.add(counted);
   }
 
-  /**
-   * Whether the account is among the largest users of a nearly full pool, and its clients still
-   * read. Another long answer would then break one of theirs off, so it should wait.
-   */
-  isBacklogOf(account: Account): boolean {
-    const { pool } = this;
-    if (pool.used <= NEARLY_FULL * pool.max * this.#share()) return false;
-    const held = pool.heldBy(account);
-    if (held === 0 || pool.holdings.values().some((other) => other > 2 * held)) return false;
-    return this.#clock.now() - this.#longestUnread(account).readAt < limits.unsentStallMs;
+  #drop(answer: UnsentAnswer): void {
+    this.pool.countRefusal();
+    answer.drop();
   }
 
   #add(answer: UnsentAnswer): Counted {
@@ -86,7 +95,7 @@ export class UnsentAnswers {
     if (own.delete(counted) && own.size === 0) this.#byAccount.delete(counted.account);
   }
 
-  #longestUnread(account: Account): Counted {
-    return this.#byAccount.get(account)?.values().next().value as Counted;
+  #longestUnread(account: Account): Counted | undefined {
+    return this.#byAccount.get(account)?.values().next().value;
   }
 }

@@ -18,6 +18,7 @@ import {
   type Connection,
   EMPTY,
   limits,
+  MEMORY_COSTS,
   NetworkError,
 } from "../../base/mod.ts";
 import { Http2Connection, type Http2Handover } from "../http2/connection.ts";
@@ -128,9 +129,13 @@ export class ServerConnection implements UnsentAnswer {
     return this.#http2?.account ?? accountOf(this.#lastCaller);
   }
 
-  get bufferBytes(): number {
-    const isClosing = this.#phase === "closed" || this.#closeAt < Infinity;
-    return isClosing ? 0 : this.#connection.bufferBytes ?? 0;
+  /** The memory that no pool counts, and that closing the connection would free. */
+  get memoryBytes(): number {
+    if (this.#phase === "closed" || this.#closeAt < Infinity) return 0;
+    const ownBytes = this.#http2?.memoryBytes ??
+      MEMORY_COSTS.http1Connection + this.#reader.bufferBytes + this.#writer.bufferBytes +
+        this.#pending.length * MEMORY_COSTS.stream;
+    return ownBytes + (this.#connection.bufferBytes ?? 0);
   }
 
   /** Whether the connection is closed, or takes no more requests. */
@@ -219,6 +224,8 @@ export class ServerConnection implements UnsentAnswer {
     const bufferedBytes = this.#http2?.sender.bufferedBytes ?? this.#batchBytes;
     this.#stalledBytes = nowMs - writingSince >= STALL_MS ? BUFFER_COPIES * bufferedBytes : 0;
     this.#countUnsent();
+    // A client is not to blame while the node produces its answer.
+    if (writingSince === Infinity) this.#context.answers.noteProgress(this);
     if (this.#http2 !== null) return this.#http2.expire(nowMs);
     const { limits, counters } = this.#context;
     const timeoutMs = phaseTimeoutMs(this.#phase, limits);
@@ -475,7 +482,10 @@ export class ServerConnection implements UnsentAnswer {
    * for as long as the stream is quiet.
    */
   async #sendNextPiece(stream: ResponseStream, chunked: boolean): Promise<boolean> {
-    const bytes = await stream.next();
+    const next = stream.next();
+    // A watch lets go of its last events only when it waits for the next ones.
+    if (stream.heldBytes?.()) void this.#context.clock.yield().then(() => this.#countUnsent());
+    const bytes = await next;
     if (bytes === null) return false;
     const isCounted = bytes.length >= COUNTED_BYTES_MIN;
     if (isCounted) this.#countPiece(bytes.length);

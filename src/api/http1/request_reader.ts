@@ -100,6 +100,15 @@ export class RequestReader implements Request {
     return this.#inPlace ? 0 : this.body.byteOffset;
   }
 
+  get bufferBytes(): number {
+    return this.#buffer.length;
+  }
+
+  reserve(bytes: number): HttpError | null {
+    // After `close`, nothing would release it.
+    return this.#buffer === EMPTY ? null : this.#gathered.reserveDecoded(bytes);
+  }
+
   /** Whether a request has arrived in part, but not completely. */
   get midRequest(): boolean {
     return this.#state === "body" || (this.#state === "head" && this.#end > this.#start);
@@ -164,7 +173,7 @@ export class RequestReader implements Request {
     const { bodyLength } = this.#head;
     this.#inPlace = bodyLength !== UNKNOWN_BODY_LENGTH && bodyLength <= this.#end - this.#at;
     this.#state = "body";
-    if (this.#inPlace) return;
+    if (this.#inPlace) return this.#gathered.start(0, 0, sender);
     this.#decoder.start(bodyLength);
     this.#gathered.start(bodyLength, this.#bodyBytesMax(), sender);
   }

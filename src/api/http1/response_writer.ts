@@ -89,6 +89,10 @@ export class ResponseWriter {
     return this.#length;
   }
 
+  get bufferBytes(): number {
+    return this.#buffer.length;
+  }
+
   /** Writes a whole response: status line, headers and body. */
   write(response: Response, framing: Framing): void {
     this.writeHead(response, framing);

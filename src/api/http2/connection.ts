@@ -10,7 +10,7 @@
  * `Deno.serve` sends no trailers, which gRPC needs. Both versions of HTTP use the same router.
  */
 
-import { type Account, type Connection, limits, Renewal } from "../../base/mod.ts";
+import { type Account, type Connection, limits, MEMORY_COSTS, Renewal } from "../../base/mod.ts";
 import { accountOf, type Caller } from "../service/mod.ts";
 import { type ConnectionPlace, unknownSender } from "../http/admission.ts";
 import type { ServerContext } from "../http/context.ts";
@@ -127,6 +127,12 @@ export class Http2Connection implements StreamConnectionContext {
     return accountOf(this.#lastCaller);
   }
 
+  /** The memory that no pool counts. */
+  get memoryBytes(): number {
+    const uncounted = Math.min(this.#streams.size, limits.streamsPerConnectionMin);
+    return MEMORY_COSTS.http2Connection + uncounted * MEMORY_COSTS.stream + this.sender.memoryBytes;
+  }
+
   /** Serves until the connection ends. The caller closes it. */
   async run(): Promise<void> {
     this.sender.frames
@@ -178,6 +184,7 @@ export class Http2Connection implements StreamConnectionContext {
     if (isSilent && this.#streams.size === 0) return this.#finish();
     for (const stream of this.#streams.values()) stream.expire(nowMs);
     this.uploads.review(nowMs);
+    this.sender.shrinkIfQuiet();
     this.#probe(nowMs);
     if (nowMs - this.#countedSince < 1_000) return;
     this.#countedSince = nowMs;

@@ -71,6 +71,10 @@ export class FrameWriter {
   #buffer: Uint8Array = EMPTY;
   #frameAt = 0;
 
+  get bufferBytes(): number {
+    return this.#buffer.length;
+  }
+
   /** Starts a frame. Write its payload next, and then call `end`. */
   begin({ type, flags = 0, stream = 0 }: FrameHead): this {
     this.#frameAt = this.length;

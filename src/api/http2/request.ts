@@ -4,6 +4,7 @@
  */
 
 import { type Connection, EMPTY, latin1Bytes } from "../../base/mod.ts";
+import type { BodyBuffer } from "../http/body_buffer.ts";
 import { hasOnlyHostChars, hasOnlyRequestTargetChars } from "../http/ascii.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { joinValues, type Request, type RequestStream } from "../http/request.ts";
@@ -37,6 +38,8 @@ export class Http2Request implements Request {
   method = "";
   target: Uint8Array = EMPTY;
   body: Uint8Array = EMPTY;
+  /** What has counted the memory of `body`. */
+  buffer: BodyBuffer | null = null;
   input: RequestStream | undefined;
   anonymous: Caller | undefined;
   /** Whether the route of the request streams in both directions. */
@@ -69,6 +72,10 @@ export class Http2Request implements Request {
   /** The size of the header fields, which stay in memory as long as the stream. */
   get headBytes(): number {
     return this.#fields.reduce((sum, [name, value]) => sum + name.length + value.length, 0);
+  }
+
+  reserve(bytes: number): HttpError | null {
+    return this.buffer?.reserveDecoded(bytes) ?? null;
   }
 
   header(name: string): string | null {

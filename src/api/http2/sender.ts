@@ -47,6 +47,7 @@ export class Sender {
   #batch = new FrameWriter();
   #spare = new FrameWriter();
   #writingBytes = 0;
+  #checkedFrames = 0;
   #flushing: Promise<void> | null = null;
   #onRoom: (() => void) | null = null;
 
@@ -70,6 +71,18 @@ export class Sender {
   /** The bytes that are being written, and those that wait behind them. */
   get bufferedBytes(): number {
     return this.#writingBytes + this.#batch.length;
+  }
+
+  get memoryBytes(): number {
+    return this.#batch.bufferBytes + this.#spare.bufferBytes;
+  }
+
+  /** Lets go of buffers that have grown for long responses, if no data was sent since the last call. */
+  shrinkIfQuiet(): void {
+    const isQuiet = this.#flushing === null && this.dataFrames === this.#checkedFrames;
+    this.#checkedFrames = this.dataFrames;
+    if (!isQuiet || this.memoryBytes <= FRAME_PAYLOAD_BYTES_MAX) return;
+    [this.#batch, this.#spare] = [new FrameWriter(), new FrameWriter()];
   }
 
   /** Returns null, or, if unsent frames pile up, a promise to await before handling more input. */

@@ -333,10 +333,16 @@ export class Stream implements SendingStream, UnsentAnswer {
   sent(): void {
     this.#waitingSince = Infinity;
     this.#sendingBytes = 0;
-    this.#countUnsent(0);
     const stream = this.#response?.stream ?? this.#response?.longBody?.pieces;
-    if (stream === undefined) this.#end();
-    else void this.#pull(stream);
+    if (stream === undefined) {
+      this.#countUnsent(0);
+      return this.#end();
+    }
+    void this.#pull(stream);
+    if (this.countedBytes === 0) return;
+    // The stream still holds what its next pieces are made of, or lets go of it in a moment.
+    this.#owner.context.answers.noteProgress(this);
+    void this.#owner.pause().then(() => this.#isClosed || this.#countSending());
   }
 
   /** Ends a response that would go on, such as a watch. */
@@ -376,7 +382,10 @@ export class Stream implements SendingStream, UnsentAnswer {
     const { context: { answers }, sender: { dataFrames } } = this.#owner;
     const isInTurn = this.unsent.length > 0 && this.sendWindow > 0 &&
       dataFrames !== this.#checkedFrames;
-    if (isInTurn || this.unsent.length !== this.#checkedBytes) answers.noteProgress(this);
+    const waitsForNode = this.unsent.length === 0;
+    if (isInTurn || waitsForNode || this.unsent.length !== this.#checkedBytes) {
+      answers.noteProgress(this);
+    }
     [this.#checkedBytes, this.#checkedFrames] = [this.unsent.length, dataFrames];
   }
 
@@ -430,6 +439,7 @@ export class Stream implements SendingStream, UnsentAnswer {
   #complete(): void {
     const request = this.#request;
     request.body = this.#body?.take() ?? EMPTY;
+    request.buffer = this.#body;
     if ((request.bodyLength ?? request.body.length) !== request.body.length) {
       return this.#refuse(WRONG_LENGTH);
     }
@@ -529,7 +539,7 @@ export class Stream implements SendingStream, UnsentAnswer {
   #release(): void {
     if (this.#isHandling) return;
     this.#body?.release();
-    this.#body = null;
+    this.#body = this.#request.buffer = null;
     this.#request.body = EMPTY;
     this.#owner.uploads.leave(this);
     this.#owner.handlers.leave(this);

@@ -30,7 +30,8 @@ export class UploadScheduler {
   constructor(context: ServerContext) {
     const { bodyBytesInFlightMax, bodyBytesMax } = context.limits;
     this.#context = context;
-    this.#longBodiesMax = Math.floor(limits.longBodiesShare * bodyBytesInFlightMax / bodyBytesMax);
+    const fitting = limits.longBodiesShare * bodyBytesInFlightMax / bodyBytesMax;
+    this.#longBodiesMax = Math.max(1, Math.floor(fitting));
   }
 
   /** Requests a window for a long body. May be called repeatedly. */
@@ -67,7 +68,8 @@ export class UploadScheduler {
 
   #admit(): void {
     for (const one of this.#waiting) {
-      const hasRoom = this.#active.size < limits.longBodiesPerConnectionMin ||
+      const ownMin = Math.min(limits.longBodiesPerConnectionMin, this.#longBodiesMax);
+      const hasRoom = this.#active.size < ownMin ||
         this.#context.longBodies < this.#longBodiesMax;
       if (!hasRoom && !this.#hasStalled) return;
       this.#waiting.delete(one);

@@ -50,17 +50,21 @@ export function decodeMessage<S extends Schema>(
   bytes: Uint8Array,
 ): Result<Decoded<S>, string> {
   const decoded = decodeMessageWithCause(schema, bytes);
-  return decoded.ok ? decoded : err(decoded.error.message);
+  return decoded.ok ? ok(decoded.value.message) : err(decoded.error.message);
 }
 
-/** Like {@link decodeMessage}, for a caller that answers a {@link TooManyError} in its own way. */
+/**
+ * Like {@link decodeMessage}, for a caller that answers a {@link TooManyError} in its own way.
+ * `elements` counts the values of repeated fields.
+ */
 export function decodeMessageWithCause<S extends Schema>(
   schema: S,
   bytes: Uint8Array,
-): Result<Decoded<S>, DecodeError> {
+): Result<{ message: Decoded<S>; elements: number }, DecodeError> {
   try {
-    const reader = new MessageReader(bytes, 0, bytes.length);
-    return ok(new MessageDecoder().fields(reader, compileFieldTable(schema)) as Decoded<S>);
+    const [reader, decoder] = [new MessageReader(bytes, 0, bytes.length), new MessageDecoder()];
+    const message = decoder.fields(reader, compileFieldTable(schema)) as Decoded<S>;
+    return ok({ message, elements: decoder.elements });
   } catch (error) {
     if (error instanceof DecodeError) return err(error);
     throw error;
@@ -69,7 +73,7 @@ export function decodeMessageWithCause<S extends Schema>(
 
 class MessageDecoder {
   #recursions = 0;
-  #elements = 0;
+  elements = 0;
 
   /** Decodes fields into `values`. An inner message that occurs twice is merged into one. */
   fields(
@@ -101,7 +105,7 @@ class MessageDecoder {
         }
       } else list.push(this.#value(reader, field));
       if (list.length > countMax) throw new TooManyError(countMax, name);
-      if (countMax < Infinity && ++this.#elements > ELEMENTS_MAX) {
+      if (countMax < Infinity && ++this.elements > ELEMENTS_MAX) {
         throw new TooManyError(ELEMENTS_MAX, "elements");
       }
     }

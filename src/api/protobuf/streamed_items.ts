@@ -1,7 +1,7 @@
 /** Puts items that are read while they are sent into a repeated field. */
 
 import { NetworkError } from "../../base/mod.ts";
-import type { ItemStream, KeyValue, ServiceError } from "../service/mod.ts";
+import type { ItemStream, ServiceError } from "../service/mod.ts";
 import type { StreamedList } from "./schema.ts";
 
 /** Breaks a response off, because just ending it would make it look complete. */
@@ -11,9 +11,9 @@ export class ItemsMissingError extends NetworkError {
   }
 }
 
-export function streamedListOf<T>(
-  items: ItemStream,
-  convert: (found: KeyValue) => T,
+export function streamedListOf<One, T>(
+  items: ItemStream<One>,
+  convert: (found: One) => T,
 ): StreamedList<T> {
   const list: StreamedList<T> = async function* (use) {
     for await (const page of items(use)) {

@@ -104,7 +104,8 @@ export class Connections {
       if (refused !== null) connection.refuse(withConnectionClose(problemResponse(refused)));
     }
     this.#reviewCredentials(nowMs);
-    this.#freeBuffers();
+    this.#context.answers.dropStalled(nowMs);
+    this.#keepWithinShare();
     if (this.#whenEmpty !== null) this.#closeIdle();
   }
 
@@ -213,19 +214,24 @@ export class Connections {
     });
   }
 
-  /** Near the memory limit, closes connections of the account whose buffers take the most. */
-  #freeBuffers(): void {
-    const share = this.#context.bufferShare?.() ?? 1;
-    if (share === 1) return;
-    const buffers = new Pool("connections", share * limits.connectionBufferBytesMax);
-    const idleLast = [...this.#all].filter(({ bufferBytes }) => bufferBytes > 0)
-      .sort((a, b) => Number(a.idle) - Number(b.idle));
-    for (const { owner, bufferBytes } of idleLast) buffers.add(owner, bufferBytes);
-    const byAccount = Map.groupBy(idleLast, ({ owner }) => owner);
-    while (buffers.used > buffers.max) {
-      const account = buffers.largest() as Account;
+  /**
+   * The buffers of a connection grow with long requests, and some never shrink. While all together
+   * exceed their share, the account that has the most loses its largest ones, idle ones first.
+   */
+  #keepWithinShare(): void {
+    const { connectionBytesMax } = this.#context.limits;
+    let bytes = 0;
+    for (const { memoryBytes } of this.#serving) bytes += memoryBytes;
+    if (bytes <= connectionBytesMax) return;
+    const held = new Pool("connections", connectionBytesMax);
+    const firstLast = [...this.#serving].filter(({ memoryBytes }) => memoryBytes > 0)
+      .sort((a, b) => Number(a.idle) - Number(b.idle) || a.memoryBytes - b.memoryBytes);
+    for (const { owner, memoryBytes } of firstLast) held.add(owner, memoryBytes);
+    const byAccount = Map.groupBy(firstLast, ({ owner }) => owner);
+    while (held.used > held.max) {
+      const account = held.largest() as Account;
       const connection = byAccount.get(account)?.pop() as ServerConnection;
-      buffers.add(account, -connection.bufferBytes);
+      held.add(account, -connection.memoryBytes);
       this.pool.countRefusal();
       connection.closeSoon();
     }

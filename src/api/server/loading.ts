@@ -54,7 +54,7 @@ export async function serveWhileLoading(
   };
   const server = await serveConnections({
     ...options,
-    limits: httpLimits(limits.valueBytesCeiling, options.limits ?? {}),
+    limits: httpLimits(limits.valueBytesCeiling, options.limits ?? {}, options.budget),
     paths: pathsByEndpointFlag,
     router: { route: routeRequest },
     counters,

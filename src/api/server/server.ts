@@ -6,6 +6,8 @@ import {
   type Connection,
   type Listener,
   type Log,
+  type MemoryBudget,
+  memoryBudget,
   Pool,
   sleep,
   type Timer,
@@ -41,6 +43,8 @@ export type HttpOptions = {
   readonly service: Service;
   readonly address: Address;
   readonly limits?: Partial<HttpLimits>;
+  /** For the limits of a server that has no service yet. */
+  readonly budget?: MemoryBudget;
   /** Names that clients may use in `Host`, in addition to localhost and IP addresses. */
   readonly hosts: readonly string[];
   /** Those of them that may stand for all nodes, such as that of a load balancer. */
@@ -71,7 +75,6 @@ type ConnectionOptions = Omit<HttpOptions, "service" | "limits"> & {
   readonly router: RequestRouter;
   readonly counters: HttpCounters;
   readonly scheduler?: Scheduler;
-  readonly bufferShare?: () => number;
   readonly credentials?: CredentialStatus;
 };
 
@@ -104,7 +107,7 @@ const ACCEPT_TURNS = 128;
 /** Starts the server for clients. Rejects with a NetworkError if it cannot listen on `address`. */
 export async function serveHttp(options: HttpOptions): Promise<HttpServer> {
   const { clock, log, service, sharedHosts = [] } = options;
-  const limits = httpLimits(service.valueBytesMax, options.limits ?? {});
+  const limits = httpLimits(service.valueBytesMax, options.limits ?? {}, service.budget);
   const counters = new HttpCounters();
   const router = new Router({
     sharedHosts,
@@ -122,7 +125,6 @@ export async function serveHttp(options: HttpOptions): Promise<HttpServer> {
     counters,
     scheduler: service.scheduler,
     credentials: service,
-    bufferShare: () => service.bufferShare,
   });
   let notice: Timer | undefined;
   const unfollow = () => {
@@ -169,9 +171,11 @@ export async function serveConnections(options: ConnectionOptions): Promise<Conn
     limits,
     requests: { ...limits, hosts: new HostAllowlist(hosts), paths },
     memory: new BodyMemoryBudget(limits.bodyBytesInFlightMax),
-    answers: new UnsentAnswers(limits.unsentBytesMax, clock, options.bufferShare),
+    answers: new UnsentAnswers(
+      options.scheduler?.answers ?? new Pool("answers", memoryBudget().unsentBytesMax),
+      clock,
+    ),
     reads: new ReadPacer(clock),
-    bufferShare: options.bufferShare,
     streams: new Pool("streams", limits.streamsMax),
     longBodies: 0,
     scheduler: options.scheduler,
@@ -180,8 +184,7 @@ export async function serveConnections(options: ConnectionOptions): Promise<Conn
     counters,
     draining: false,
   };
-  const { memory, answers, streams, scheduler } = context;
-  if (scheduler) scheduler.hasUnsentBacklog = (account) => answers.isBacklogOf(account);
+  const { memory, answers, streams } = context;
   const connections = new Connections(context, options.credentials);
   const listener = await network.listen(
     address,

@@ -89,8 +89,8 @@ export class Commands {
   constructor(options: CommandsOptions) {
     const { replica, clock, access = openAccess, requestTimeoutMs = limits.requestTimeoutMs } =
       options;
-    this.scheduler = new Scheduler(clock);
-    this.writes = new WriteQueue(clock, this.scheduler);
+    this.scheduler = new Scheduler(clock, replica.budget.unsentBytesMax);
+    this.writes = new WriteQueue(clock, this.scheduler, replica.budget.writeBytesMax);
     this.#access = access;
     this.#replica = replica;
     this.#clock = clock;

@@ -148,7 +148,7 @@ export const REFUSALS: Readonly<Record<CommandRefusalReason, ServiceError>> = {
   leaseMissing: refusal("leaseMissing", "The lease has expired, was revoked, or never existed."),
   leaseExists: refusal("leaseExists", "A lease with this id exists already."),
   leaseFull: refusal("leaseLimit", `A lease has at most ${limits.leaseItemsMax} items.`),
-  leasesFull: refusal("leaseLimit", `A cluster has at most ${limits.leasesMax} leases.`),
+  leasesFull: refusal("leaseLimit", "The cluster has all the leases that it may have."),
   leaseChanged: {
     ...refusal("overloaded", "Items were added to the lease while it was being revoked."),
     hasLeaseChanged: true,

@@ -31,7 +31,7 @@ export type {
 } from "../../state/kv/mod.ts";
 export { itemVersionOrRevision, UnreadableError } from "../../state/kv/mod.ts";
 export type { Action } from "../../model/access/mod.ts";
-export type { Pauser, Scheduler, Turns } from "./sharing/scheduler.ts";
+export { NEARLY_FULL, type Pauser, type Scheduler, type Turns } from "./sharing/scheduler.ts";
 export { EndingCredentials } from "./auth/ending_credentials.ts";
 export { fullestPrefixes, poolStatus, prefixQuotaView } from "./sharing/usage.ts";
 export {
@@ -111,3 +111,4 @@ export type { RolePermission } from "./auth/role_rules.ts";
 export { USER_ERRORS, type Users } from "./auth/users.ts";
 export { parseJob } from "../../state/kv/mod.ts";
 export { planUpgradeRule } from "./auth/upgrade_rule.ts";
+export type { ChangeStream } from "./watch/change_stream.ts";

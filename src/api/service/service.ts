@@ -9,6 +9,7 @@ import {
   type Clock,
   err,
   limits,
+  type MemoryBudget,
   ok,
   pollUntil,
   Pool,
@@ -175,11 +176,12 @@ export class Service {
   readonly #watchParts: Pick<WatchOptions, "replica" | "clock" | "waker">;
   #outageChangedAt = -Infinity;
   #readiness: Answer<void> | null = null;
-  readonly #watches = new Pool("watches", limits.watchesMax);
+  readonly #watches: Pool;
   readonly #readinessWatches = new Pool("health_watches", limits.readinessWatchesMax);
 
   constructor(options: ServiceOptions) {
     this.#replica = options.replica;
+    this.#watches = new Pool("watches", this.budget.watchesMax);
     this.#clock = options.clock;
     this.#access = options.access ?? openAccess;
     const commands = this.#commands = new Commands(options);
@@ -299,9 +301,8 @@ export class Service {
     ];
   }
 
-  /** The share of their usual limits that buffers may use. It is below 1 near the memory limit. */
-  get bufferShare(): number {
-    return this.#replica.bufferShare ?? 1;
+  get budget(): MemoryBudget {
+    return this.#replica.budget;
   }
 
   /** Increases whenever a credential may have ended. */

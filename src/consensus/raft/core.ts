@@ -65,6 +65,8 @@ export type RaftOptions = {
   readonly isOutranked?: () => boolean;
   /** Access to the log on disk. Without it, all entries after the snapshot stay in memory. */
   readonly stored?: DiskLogReader;
+  /** The entries that a follower may have unacknowledged, if less than `limits` allows. */
+  readonly inflightBytesMax?: number;
   /**
    * A follower starts an election when it has not heard from a leader for this many ticks, plus a
    * random part of up to 60 %.

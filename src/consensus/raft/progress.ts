@@ -31,7 +31,10 @@ export class Progress {
   /** The highest commit index that was sent to the follower. */
   commitSent: Index = 0;
 
-  constructor(next: Index) {
+  readonly #inFlightBytesMax: number;
+
+  constructor(next: Index, inFlightBytesMax = Infinity) {
+    this.#inFlightBytesMax = Math.min(inFlightBytesMax, limits.inflightAppendBytesMax);
     this.#next = next;
   }
 
@@ -62,7 +65,7 @@ export class Progress {
     if (this.#mode === "snapshot") return false;
     if (this.#mode === "probe") return !this.#probeSent;
     return this.#inFlight.length < limits.inflightAppendsMax &&
-      this.#inFlightBytes < limits.inflightAppendBytesMax;
+      this.#inFlightBytes < this.#inFlightBytesMax;
   }
 
   /** Records that an AppendEntries with `count` entries from `next` on was sent. */

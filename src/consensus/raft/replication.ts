@@ -74,7 +74,9 @@ export function updateFollowerProgressMap(core: Core, before: Membership): void 
     if (!was || !is || !isSameMember(was, is)) progress.delete(id);
   }
   for (const id of core.others) {
-    if (!progress.has(id)) progress.set(id, new Progress(core.log.last.index));
+    if (!progress.has(id)) {
+      progress.set(id, new Progress(core.log.last.index, core.options.inflightBytesMax));
+    }
   }
 }
 

@@ -1,6 +1,6 @@
 /** Rules about what is about to run out: quota, space, memory, files, time and certificates. */
 
-import { bytesText, listText, printableText, shellWord } from "../../base/mod.ts";
+import { bytesText, listText, MEMORY_BYTES_MIN, printableText, shellWord } from "../../base/mod.ts";
 import { durationText } from "./text.ts";
 import { thresholds } from "./thresholds.ts";
 import type { Finding, Member } from "./types.ts";
@@ -11,8 +11,6 @@ type Rule = (id: string, status: Status) => Found | undefined;
 
 /** Event loop delay is not reported this long after a start, as one pause can dominate its p99. */
 const WARM_UP_MS = 60_000;
-/** The least memory that the manual recommends for a node. */
-const MEMORY_MIB_MIN = 384;
 const REPLACE_CERTIFICATE = {
   fix: "Replace the files of the certificate and its key, and send the node SIGHUP; with systemd:",
   command: "systemctl reload keva",
@@ -150,7 +148,7 @@ function diskLow(id: string, status: Status): Found | undefined {
 function memory(id: string, status: Status): Found | undefined {
   const { residentBytes: used, memoryLimitBytes: limit, usedKeyBytes = 0 } = status;
   if (used === undefined || limit === undefined || used < limit * thresholds.memoryShare) return;
-  const wanted = `${Math.max(MEMORY_MIB_MIN, Math.ceil(2 * used / 2 ** 20))}M`;
+  const wanted = `${Math.ceil(Math.max(MEMORY_BYTES_MIN, 2 * used) / 2 ** 20)}M`;
   return {
     kind: "memory",
     problem: `${id} uses ${bytesText(used)} of its ${bytesText(limit)} of memory`,
@@ -182,15 +180,17 @@ function fileLimit(id: string, status: Status): Found | undefined {
   };
 }
 
-function connections(id: string, { connections }: Status): Found | undefined {
+function connections(id: string, { connections, openFilesMax }: Status): Found | undefined {
   if (connections === undefined) return;
   const { open, max, configured } = connections;
-  if (max < configured || open < max * thresholds.filesShare) return;
+  if (openFilesMax !== undefined || open < max * thresholds.filesShare) return;
   return {
     kind: "connections",
     problem: `${id} has ${open} of at most ${max} connections of clients`,
     cause: "Clients are many, or do not close their connections. Further ones are refused.",
-    fix: "Raise limits.connections_max in its keva.toml, and restart it; with systemd:",
+    fix: `${
+      max < configured ? "Give it more memory" : "Raise limits.connections_max in its keva.toml"
+    }, and restart it; with systemd:`,
     command: "systemctl restart keva",
     runOn: id,
   };

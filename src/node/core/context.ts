@@ -3,7 +3,7 @@
  * parts extends the type, as in `NodeContext & { reads: Reads }`. `parts.ts` passes them in.
  */
 
-import type { Clock, Log, Result } from "../../base/mod.ts";
+import type { Clock, Log, MemoryBudget, Result } from "../../base/mod.ts";
 import type { Command, KvState, Outcome } from "../../state/kv/mod.ts";
 import type { Links } from "../../consensus/peers/mod.ts";
 import type { NodeId, Raft } from "../../consensus/raft/mod.ts";
@@ -32,6 +32,7 @@ export type NodeContext = LoopControl & {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly log: Log;
+  readonly budget: MemoryBudget;
   readonly directory: DataDirectory;
   readonly raft: Raft;
   readonly links: Links;

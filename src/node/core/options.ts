@@ -8,6 +8,8 @@ import {
   type Disk,
   type Hash,
   type Log,
+  type MemoryBudget,
+  memoryBudget,
   type Network,
   type NodeLocation,
   type Process,
@@ -46,6 +48,9 @@ export type MemorySettings = {
   readonly memoryBytes?: number | undefined;
   /** How much data this node accepts. Absent: derived from the size of the disk. */
   readonly quotaBytes?: number | undefined;
+  /** The limits for clients, which may need larger shares of the memory than their defaults. */
+  readonly valueBytesMax?: number | undefined;
+  readonly connectionsMax?: number | undefined;
 };
 
 /** The memory that the process may use, if a limit is known. */
@@ -54,6 +59,13 @@ export function memoryOf(
   process: Pick<Process, "memoryLimitBytes">,
 ): number | undefined {
   return settings.memoryBytes ?? process.memoryLimitBytes?.();
+}
+
+export function budgetOf(
+  settings: MemorySettings,
+  process: Pick<Process, "memoryLimitBytes">,
+): MemoryBudget {
+  return memoryBudget({ ...settings, memoryBytes: memoryOf(settings, process) });
 }
 
 export type NodeOptions = {

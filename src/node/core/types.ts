@@ -6,6 +6,7 @@
 import type {
   ChangeNotifier,
   HistogramSnapshot,
+  MemoryBudget,
   NodeLocation,
   ProcessUsage,
   PublicKeyBytes,
@@ -100,8 +101,7 @@ export interface Replica {
    * may have waited in their sockets for a long time.
    */
   readonly hasHung: boolean;
-  /** A factor for the size limits of buffers: normally 1, and less near the memory limit. */
-  readonly bufferShare?: number;
+  readonly budget: MemoryBudget;
   /**
    * Replicates and applies a command, and returns its outcome. Never rejects. `deadlineAt` is
    * compared with `Clock.now()`.

@@ -1,6 +1,7 @@
 /** The part that checks, repairs, cleans and erases files, and gives memory back. */
 
 import { Cleaner } from "./cleaner.ts";
+import { MemoryGuard } from "../core/memory_guard.ts";
 import type { MemoryReleaseScheduler } from "../core/memory_return.ts";
 import type { StateDigestComparer } from "../integrity/digests.ts";
 import { Eraser } from "./eraser.ts";
@@ -28,9 +29,11 @@ export class MaintenancePart {
   readonly cleaner: Cleaner;
   readonly rollouts: HaltedRollouts;
   readonly #context: Context;
+  readonly #guard: MemoryGuard;
 
   constructor(context: Context) {
     this.#context = context;
+    this.#guard = new MemoryGuard(context.node.ports, context.budget.markBytes);
     const scrubber = this.scrubber = new Scrubber(context);
     this.repair = new ValueRepair({ ...context, scrubber });
     const eraser = this.eraser = new Eraser(context);
@@ -44,15 +47,19 @@ export class MaintenancePart {
   }
 
   tick(): void {
-    const { memory, raft, state } = this.#context;
+    const { budget, memory, raft, state } = this.#context;
     const { replacedValues, scrubber, cleaner, eraser, rollouts } = this;
     for (const one of [replacedValues, scrubber, cleaner, eraser, rollouts]) one.tick();
     memory.tick(state(), raft.status.snapshot.index);
+    if (budget.shares.state === Infinity) return;
+    // Values that a full disk cannot take get the memory that the keys leave of their share.
+    state().values.fullDiskBytesMax = budget.shares.state - state().sizeBytes - state().tableBytes;
   }
 
   close(): Promise<unknown> {
     this.repair.close();
     this.#context.memory.close();
+    this.#guard.close();
     return Promise.all([this.scrubber.close(), this.eraser.close()]);
   }
 }

@@ -3,7 +3,7 @@
  * derives the cluster's quota from those of the nodes.
  */
 
-import type { Disk, Process } from "../../base/mod.ts";
+import { type Disk, memoryBudget, type Process } from "../../base/mod.ts";
 import { type Quota, setQuotasCommand, type Write } from "../../state/kv/mod.ts";
 import { hasMember } from "../../consensus/members/mod.ts";
 import { diskBytesOf } from "../space/space.ts";
@@ -12,20 +12,6 @@ import type { MemberParts } from "./parts.ts";
 import { recordUpdater } from "./record_updater.ts";
 
 const MIB = 2 ** 20;
-/** The memory that the runtime, the log and the buffers need without any items. */
-const BASE_BYTES = 128 * MIB;
-/**
- * The memory needed per byte of data. The factor covers fragmentation, and the second copy of all
- * items that exists while a snapshot is loaded.
- */
-const MEMORY_PER_BYTE = 2.3;
-/** At least this share of the memory is for items, so that a small node can store something. */
-const MEMORY_SHARE_MIN = 0.2;
-/**
- * The memory of leases, records and idempotency results is subtracted from the node's quota. It is
- * rounded down to a multiple of this size, because each change of the quota costs a log entry.
- */
-const UNCOUNTED_STEP_BYTES = 16 * MIB;
 /**
  * The highest quota that is derived from memory. Items are mostly outside V8's heap, but up to 4 %
  * of their size is on it. 64 GiB of items then take 2.6 GiB of the heap's 4 GiB.
@@ -55,12 +41,6 @@ type Machine = {
 export type Capacity = {
   readonly memoryBytes: number | undefined;
   readonly diskBytes: number | undefined;
-  /**
-   * The memory used by leases, records and idempotency results. It is subtracted from this node's
-   * quota instead of being counted as usage. All nodes must compute the same usage, and older
-   * releases do not count these bytes.
-   */
-  readonly uncountedBytes?: number;
 };
 
 export function capacityOf(machine: Machine): Capacity {
@@ -70,29 +50,12 @@ export function capacityOf(machine: Machine): Capacity {
 
 /** How much data this node can hold, or undefined if unknown. */
 export function ownQuota(settings: MemorySettings, capacity: Capacity): Quota | undefined {
-  const { quotaBytes, cacheBytes = 0 } = settings;
-  const inMemory = roomInMemory(capacity, cacheBytes);
-  const bytes = quotaBytes ?? roomOnDisk(capacity) ?? inMemory;
+  const { memoryBytes } = capacity;
+  const keyBytes = memoryBytes &&
+    Math.min(memoryBudget({ ...settings, memoryBytes }).keyBytesMax, MEMORY_QUOTA_BYTES_MAX);
+  const bytes = settings.quotaBytes ?? roomOnDisk(capacity) ?? keyBytes;
   if (bytes === undefined) return undefined;
-  if (inMemory === undefined) return { bytes };
-  // Keys and item metadata stay in memory, so they have their own limit, `keyBytes`. Older releases
-  // lack that limit, and let keys fill the whole configured quota. An upgrade must not put such a
-  // cluster over the limit. So `keyBytes` is at least the configured quota, if that fits in memory.
-  const promisedBytes = bytes === quotaBytes && bytes <= (capacity.memoryBytes ?? 0) ? bytes : 0;
-  return { bytes, keyBytes: Math.max(inMemory, promisedBytes) };
-}
-
-function roomInMemory(capacity: Capacity, otherBytes: number): number | undefined {
-  const { memoryBytes, uncountedBytes = 0 } = capacity;
-  if (memoryBytes === undefined) return undefined;
-  const freeBytes = memoryBytes - BASE_BYTES - otherBytes;
-  const roomBytes = Math.max(freeBytes / MEMORY_PER_BYTE, memoryBytes * MEMORY_SHARE_MIN);
-  // Leases, records and idempotency results (`uncountedBytes`) also need memory, so their size is
-  // subtracted from the quota. They may take at most half of it. Without that cap the quota could
-  // reach zero, and even deleting all items would make no room.
-  const takenBytes = uncountedBytes - uncountedBytes % UNCOUNTED_STEP_BYTES;
-  const bytes = Math.max(roomBytes - takenBytes, roomBytes / 2);
-  return Math.min(Math.ceil(bytes / MIB) * MIB, MEMORY_QUOTA_BYTES_MAX);
+  return keyBytes === undefined ? { bytes } : { bytes, keyBytes };
 }
 
 function roomOnDisk({ diskBytes, memoryBytes = Infinity }: Capacity): number | undefined {
@@ -129,12 +92,11 @@ export class NodeQuotaUpdater {
 
   /** Recomputes the quota periodically, because the memory limit and the disk can change. */
   #measure(): void {
-    const { node, state } = this.#parts;
+    const { node } = this.#parts;
     const now = node.ports.clock.now();
     if (now < this.#measureAt) return;
     this.#measureAt = now + MEASURE_MS;
-    const { uncountedBytes } = state();
-    this.#quota = ownQuota(node.storage, { ...capacityOf(node), uncountedBytes });
+    this.#quota = ownQuota(node.storage, capacityOf(node));
   }
 
   /** The command that records this node's quota and drops those of former members, or null. */
@@ -142,13 +104,13 @@ export class NodeQuotaUpdater {
     const { registry: { applied, newest, self }, state } = this.#parts;
     if (applied === null || applied.revision !== newest?.revision) return null;
     if (!hasMember(applied, self)) return null;
-    const stored = state().quotas;
+    const { quotas: stored, usedBytes, uncountedBytes } = state();
     const quotas = new Map(
       [...stored].filter(([one]) => applied.entries.some(({ directory }) => directory === one)),
     );
     const { quota } = this;
     if (quota === undefined) quotas.delete(self.directory);
-    else if (stored.size > 0 || state().usedBytes > announcedFromBytes(quota)) {
+    else if (stored.size > 0 || usedBytes + uncountedBytes > announcedFromBytes(quota)) {
       quotas.set(self.directory, quota);
     }
     return setQuotasCommand(state(), quotas);

@@ -1,11 +1,13 @@
 /** Starts a node: recovers its data directory, loads its snapshot and starts its links. */
 
 import {
+  bytesText,
   EMPTY,
   err,
   limits,
   listenFailureText,
   type Log,
+  type MemoryBudget,
   NetworkError,
   ok,
   peerAddressOf,
@@ -35,6 +37,7 @@ import {
 } from "../../storage/mod.ts";
 import { checkFormatLevelSupported, ClusterFormatLevel } from "../core/cluster_level.ts";
 import {
+  budgetOf,
   clusterId,
   memoryOf,
   type NodeHaltOptions,
@@ -50,18 +53,8 @@ import { forbidStart } from "../serving/serving.ts";
 import { StateLoader } from "./state_loader.ts";
 import { FormerHistories } from "../history/formers.ts";
 
-/**
- * While the disk is full, values that cannot be written stay in memory, up to this share of the
- * memory limit. The share covers the default data quota of Keva 0.2.0, whose snapshots have all
- * values, so that such a directory can be loaded.
- */
-const FULL_DISK_SHARE = 0.45;
-
 /** Why a node did not start, and whether a restart is futile until an operator acts. */
 export type StartError = { readonly reason: string } & NodeHaltOptions;
-
-/** The share of the memory for cached values. */
-const CACHE_SHARE = { usual: 1 / 16, max: 1 / 2 };
 
 /** Starts a node. After a failure, everything that was opened is closed again. */
 export async function startNode(options: NodeOptions): Promise<Result<Node, StartError>> {
@@ -73,10 +66,12 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
   let formers!: FormerHistories;
   const loader = new StateLoader(options);
   const { segmentBytes, busyFilesMax, neverBlocks } = options.storage;
-  const memoryBytes = memoryOf(options.storage, ports.process) ?? Infinity;
+  const budget = budgetOf(options.storage, ports.process);
+  warnOfMemory(options, budget);
   const values = {
     fileBytes: Math.min(segmentBytes, limits.valueFileBytesMax),
-    cacheBytes: cacheBytesOf(options),
+    cacheBytes: budget.shares.cache,
+    unwrittenBytesMax: 2 * budget.writeBytesMax,
     busyFilesMax,
     neverBlocks,
   };
@@ -101,7 +96,8 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
     return err({ reason: describeStorageError(opened.error), ...isPermanent && { isPermanent } });
   }
   const directory = opened.value;
-  directory.values.fullDiskBytesMax = FULL_DISK_SHARE * memoryBytes;
+  // Snapshots of Keva 0.2.0 have all values. No client needs memory yet, so they may take all of it.
+  directory.values.fullDiskBytesMax = budget.markBytes - budget.shares.runtime;
   const found = await initialState(directory, loader, options);
   if (!found.ok) {
     await directory.release();
@@ -154,7 +150,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
     await directory.release();
     return err({ reason: describeStorageError(failure) });
   }
-  node = new Node(options, { directory, links, starts, formers, registry, state, level });
+  node = new Node(options, { directory, links, starts, formers, registry, state, level, budget });
   return ok(node);
 }
 
@@ -253,15 +249,16 @@ function logRecovery(log: Log, { identity, recovered }: DataDirectory, loaded: n
   });
 }
 
-/** The size up to which the value cache grows. It is capped, because the cache never shrinks. */
-function cacheBytesOf({ storage, ports: { log, process } }: NodeOptions): number {
-  const machineBytes = process.memoryLimitBytes?.() ?? Infinity;
-  const memoryBytes = Math.min(storage.memoryBytes ?? Infinity, machineBytes);
-  const { cacheBytes = Math.min(limits.valueCacheBytes, CACHE_SHARE.usual * memoryBytes) } =
-    storage;
-  const bytes = Math.floor(Math.min(cacheBytes, CACHE_SHARE.max * memoryBytes));
-  if (bytes < Math.floor(cacheBytes)) {
-    log.warn("storage.cache_bytes is lowered to half of the memory", { bytes });
+function warnOfMemory({ storage, ports }: NodeOptions, budget: MemoryBudget): void {
+  const { cache } = budget.shares;
+  if (cache < (storage.cacheBytes ?? 0)) {
+    ports.log.warn("storage.cache_bytes is lowered to half of the memory", { bytes: cache });
   }
-  return bytes;
+  if (budget.lackingBytes === 0) return;
+  const has = memoryOf(storage, ports.process) as number;
+  ports.log.warn(
+    "too little memory, so a high load may end this node: give it more, or lower " +
+      "storage.cache_bytes and limits.value_bytes_max if they are set",
+    { has: bytesText(has), lacks: bytesText(budget.lackingBytes) },
+  );
 }

@@ -192,12 +192,15 @@ export class Writes {
 
   /** Appends all commands to this node's log and returns null, or appends none and returns why. */
   #append(submissions: readonly SubmittedCommand[]): ForwardedWriteReply | null {
-    const { time, raft, room, replica } = this.#context;
+    const { time, raft, room, replica, budget } = this.#context;
     // A leader with a wrong state refuses too, because the outcomes of the commands would be wrong.
     if (raft.role !== "leader" || replica.needsRepair) return "notLeader";
     const full = room.refusal;
     if (full !== null) return err(failures.diskFull(full, this.#leader));
-    if (!this.#proposals.hasRoom()) return err(failures.overloaded("proposals", this.#leader));
+    // The entries of writes that have timed out stay in memory until they are committed.
+    if (!this.#proposals.hasRoom() || raft.logBytes >= budget.shares.log) {
+      return err(failures.overloaded("proposals", this.#leader));
+    }
     if (!time.isKnown) return "notLeader";
     const timeMs = time.steadyNowMs();
     const { firstCommand } = time;

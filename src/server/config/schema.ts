@@ -128,7 +128,7 @@ const tables = {
       min: MIB,
       max: 65_536 * GIB,
     }),
-    cache_bytes: optionalByteSizeSetting("64 MiB, or a sixteenth of the memory if that is less", {
+    cache_bytes: optionalByteSizeSetting("a fiftieth of the memory, from 4 to 64 MiB", {
       min: 0,
       max: 64 * GIB,
     }),

@@ -7,7 +7,6 @@ import {
   compareBytes,
   EMPTY,
   err,
-  limits,
   ok,
   type Result,
 } from "../../base/mod.ts";
@@ -32,9 +31,11 @@ import {
   exceedsKeyQuota,
   exceedsQuota,
   itemQuotaBytes,
+  leasesMaxFor,
   type MemberQuotas,
   memberQuotas,
   putBytesMax,
+  requestsBytesMaxFor,
 } from "./quota.ts";
 import type { StoredRequest } from "./request_queue.ts";
 import { PrefixQuotas } from "./prefix_quotas.ts";
@@ -296,7 +297,7 @@ export class Executor {
         if (leases.get(action.id) !== undefined) return err("leaseExists");
         const fits = sender
           ? leases.pool.fits(sender.account, 1, sender)
-          : leases.size < limits.leasesMax;
+          : leases.size < leases.pool.max;
         if (!fits) {
           leases.pool.countRefusal();
           return err("leasesFull");
@@ -372,6 +373,9 @@ export class Executor {
     this.quotaBytes = Math.min(...all.map(({ bytes }) => bytes));
     this.keyQuotaBytes = Math.min(...all.map(({ keyBytes = Infinity }) => keyBytes));
     this.prefixQuotas.follow(this.#state);
+    const keyBytes = hasFeature(this.#state, "memoryBudget") ? this.keyQuotaBytes : Infinity;
+    this.#data.leases.pool.max = leasesMaxFor(keyBytes);
+    this.#data.requests.setBytesMax(requestsBytesMaxFor(keyBytes));
   }
 
   /** The position of the first check that fails, or -1. */

@@ -66,6 +66,7 @@ export type {
   ChangeBatch,
   LogEntryChangesBatch,
   LogEntryChangesQuery,
+  LongEntry,
 } from "./history/change_reader.ts";
 export {
   type Job,

@@ -13,7 +13,14 @@
  * are part of the state, so all nodes refuse the same commands, however much they really use.
  */
 
-import { type Account, latin1Text, limits, utf8 } from "../../base/mod.ts";
+import {
+  type Account,
+  latin1Text,
+  limits,
+  MEMORY_COSTS,
+  utf8,
+  withReserve,
+} from "../../base/mod.ts";
 import { ITEM_QUOTA_BYTES } from "../../model/mod.ts";
 import { leaseIdOfLifetime, type Leases } from "./items/leases.ts";
 import { RecordTable, SettingRecord } from "./record_table.ts";
@@ -59,6 +66,22 @@ const OWN = new RecordTable<{ readonly directory: string; readonly quota: Quota 
 });
 
 const UTF8_BYTES_PER_UNIT_MAX = 3;
+
+/** Leases and remembered requests may each take this share of the quota for keys, on top of it. */
+const UNCOUNTED_SHARE = 1 / 8;
+
+/** The leases that the smallest member has memory for, with their reserve. */
+export function leasesMaxFor(keyQuotaBytes: number): number {
+  const count = Math.floor(UNCOUNTED_SHARE * keyQuotaBytes / withReserve(MEMORY_COSTS.lease));
+  return Math.min(count, limits.leasesMax);
+}
+
+/** The bytes of remembered requests for one caller: half of all, and room for the longest result. */
+export function requestsBytesMaxFor(keyQuotaBytes: number): number {
+  const leastBytes = limits.transactionResultBytesMax + limits.turnBytesMax;
+  const bytes = Math.max(Math.floor(UNCOUNTED_SHARE * keyQuotaBytes / 2), leastBytes);
+  return Math.min(bytes, limits.requestsBytesMax);
+}
 
 /** The bytes that an item counts towards the quota. */
 export function itemQuotaBytes(

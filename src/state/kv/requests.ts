@@ -114,6 +114,11 @@ export class IdempotencyStore {
     return this.#hash.crc32(command, command.length);
   }
 
+  /** Sets the bytes that one caller may have. Requests beyond it go when the next one is added. */
+  setBytesMax(bytes: number): void {
+    this.bytes.max = FULL_REQUEST_QUEUES_MAX * bytes;
+  }
+
   /** Gives each caller a queue of its own from now on. Repeated calls do nothing. */
   separateCallers(): void {
     if (this.#isByCaller) return;
@@ -125,7 +130,8 @@ export class IdempotencyStore {
   add(name: Uint8Array, request: StoredRequest): void {
     const { counts, bytes } = this;
     const own = this.restore(writeStoredRequest(this.#writer.reset(), name, request).view());
-    while (counts.heldBy(own) > limits.requestsMax || bytes.heldBy(own) > limits.requestsBytesMax) {
+    const ownBytesMax = bytes.max / FULL_REQUEST_QUEUES_MAX;
+    while (counts.heldBy(own) > limits.requestsMax || bytes.heldBy(own) > ownBytesMax) {
       this.#evict(own);
     }
     while (counts.used > counts.max || bytes.used > bytes.max) {

@@ -181,8 +181,12 @@ export class ValueStore {
   /** Whether so much waits for the disk that appending must wait for `room`. */
   get isBehind(): boolean {
     if (this.#writer === undefined || this.#isClosed) return false;
-    const bytesMax = this.isFull ? this.fullDiskBytesMax : limits.unwrittenValueBytesMax;
+    const bytesMax = this.isFull ? this.fullDiskBytesMax : this.#unwrittenBytesMax;
     return this.unwrittenBytes > bytesMax;
+  }
+
+  get #unwrittenBytesMax(): number {
+    return Math.min(this.settings.unwrittenBytesMax ?? Infinity, limits.unwrittenValueBytesMax);
   }
 
   /** Waits while `isBehind`. It fails if the writer has, or without `waitsForSpace` on a full disk. */
@@ -197,7 +201,7 @@ export class ValueStore {
 
   /** Frees memory for a caller that appends much and cannot wait for `room`. It blocks meanwhile. */
   makeRoomNow(): void {
-    if (this.unwrittenBytes > BLOCKING_SHARE * limits.unwrittenValueBytesMax) {
+    if (this.unwrittenBytes > BLOCKING_SHARE * this.#unwrittenBytesMax) {
       this.#writer?.writeNow();
     }
   }

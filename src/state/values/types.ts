@@ -56,6 +56,8 @@ export type ValueSettings = {
   /** A file takes no further values once it has this size. Little data has smaller files. */
   readonly fileBytes: number;
   readonly cacheBytes: number;
+  /** If less than `limits.unwrittenValueBytesMax`. */
+  readonly unwrittenBytesMax?: number;
   /** How many files may stay open beyond `limits.openValueFilesMax`. Default: none. */
   readonly busyFilesMax?: number | undefined;
   /** If set, no read blocks the event loop, however fast the disk is. Only tests set this. */

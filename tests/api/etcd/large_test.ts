@@ -65,6 +65,28 @@ etcdTest(
     }),
 );
 
+for (const fragment of [false, true]) {
+  etcdTest(`watchers get a revision that is longer than the pool of answers (${fragment})`, {
+    budget: { unsentBytesMax: 4_000_000 },
+  }, async (etcd, harness) => {
+    fill(harness, 1_200, 4_000);
+    const create_request = { ...DIRECTORY, prev_kv: true, fragment };
+    const watches = [1, 2, 3].map(() => etcd.open("Watch/Watch").send({ create_request }));
+    for (const watch of watches) await watch.allow(1e7).take();
+    const { header } = await etcd.call("KV/DeleteRange", DIRECTORY);
+    for (const watch of watches) {
+      const messages = await watch.take(1_000);
+      const events = messages.flatMap(({ events }) => events);
+      assert.equal(new Set(events.map(({ kv }) => text(kv.key))).size, 1_200);
+      assert.ok(events.every(({ prev_kv }) => prev_kv.value.length === 4_000));
+      assert.deepEqual(
+        messages.map((one) => [one.header.revision, one.fragment]),
+        (fragment ? [true, true, true, false] : [false]).map((more) => [header.revision, more]),
+      );
+    }
+  });
+}
+
 for (
   const [setting, status] of [[undefined, /^3 .*too many operations/], [3_000, /^0$/]] as const
 ) {

@@ -228,13 +228,13 @@ etcdTest("calls beyond the limits of streams and memory go elsewhere", {
 });
 
 for (
-  const [reason, limit, waitMs] of [
+  const [reason, budget, waitMs] of [
     ["is not read", {}, limits.bodyTimeoutMs + 500],
     ["takes too much memory", { unsentBytesMax: 1 }, 500],
   ] as const
 ) {
   etcdTest(`a response that ${reason} ends so that only reads and watches are repeated`, {
-    limits: limit,
+    budget,
   }, async (etcd) => {
     const go = etcd.with(GO);
     etcd.http2.frames.settings([[Setting.initialWindowSize, 0]]);

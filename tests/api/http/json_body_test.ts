@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { parseJsonBody } from "../../../src/api/http/json_body.ts";
 import { limits, utf8 } from "../../../src/base/mod.ts";
 import { fc } from "../../support/property.ts";
+import { valueOf } from "../../support/value_of.ts";
 
 const MIB = 1024 * 1024;
 const TOO_MANY = `It has more than ${limits.jsonValuesMax} values.`;
@@ -13,7 +14,8 @@ async function parsed(
   body: Uint8Array | string,
   pause = () => Promise.resolve(),
 ): Promise<unknown> {
-  const result = await parseJsonBody(typeof body === "string" ? utf8(body) : body, { pause });
+  const request = { body: typeof body === "string" ? utf8(body) : body };
+  const result = valueOf(await parseJsonBody(request, { pause }));
   return result.ok ? result.value : result.error;
 }
 

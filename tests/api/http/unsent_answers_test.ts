@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { UnsentAnswers } from "../../../src/api/http/unsent_answers.ts";
-import { limits } from "../../../src/base/mod.ts";
+import { limits, Pool } from "../../../src/base/mod.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 
 function setUp() {
   const clock = new VirtualClock();
-  const answers = new UnsentAnswers(100, clock);
+  const answers = new UnsentAnswers(new Pool("answers", 100), clock);
   const dropped: object[] = [];
   const add = (account: string, bytes: number) => {
     const drop = () => {
@@ -19,24 +19,25 @@ function setUp() {
   return { clock, answers, dropped, add };
 }
 
-Deno.test("the answer that has been unread for the longest time is lost, not the oldest", () => {
+Deno.test("at twice the limit, the answer that has been unread for the longest time is lost", () => {
   const { answers, dropped, add } = setUp();
   add("modest", 5);
-  const [oldest, unread] = [add("greedy", 40), add("greedy", 40)];
+  const [oldest, unread] = [add("greedy", 80), add("greedy", 80)];
   answers.noteProgress(oldest);
-  add("greedy", 40);
+  assert.deepEqual(dropped, []);
+  add("greedy", 80);
   assert.deepEqual(dropped, [unread]);
 });
 
-Deno.test("only the largest callers wait for room, and only while their clients read", async () => {
-  const { clock, answers, add } = setUp();
-  const waiting = () => ["ann", "bob", "modest", "idle"].filter((one) => answers.isBacklogOf(one));
-  add("ann", 45);
-  const ofBob = add("bob", 30);
-  assert.deepEqual(waiting(), []);
-  add("modest", 10);
-  assert.deepEqual(waiting(), ["ann", "bob"]);
+Deno.test("near the limit, the largest caller loses only answers that it does not read", async () => {
+  const { clock, answers, dropped, add } = setUp();
+  add("modest", 5);
+  const [read, stalled] = [add("greedy", 30), add("greedy", 30)];
   await clock.advance(limits.unsentStallMs);
-  answers.noteProgress(ofBob);
-  assert.deepEqual(waiting(), ["bob"]);
+  answers.dropStalled(clock.now());
+  assert.deepEqual(dropped, [], "there is room");
+  answers.noteProgress(read);
+  add("greedy", 90);
+  answers.dropStalled(clock.now());
+  assert.deepEqual(dropped, [stalled]);
 });

@@ -228,17 +228,21 @@ http2Test("HTTP/2: too many streams are refused, but every connection gets some"
   assert.equal(await accepted(await Http2Client.of(harness)), 30);
 });
 
-http2Test("HTTP/2: the connection with the most unread responses loses one", {
+http2Test("HTTP/2: responses that are not read make room for those that are", {
   ...LARGE,
-  limits: { unsentBytesMax: 500_000 },
+  budget: { unsentBytesMax: 500_000 },
 }, async (client, harness) => {
   harness.replica.store("a", item("v".repeat(110_000)));
-  const unread = times(4, () => client.begin("GET /key/a"));
-  await client.wait(limits.unsentStallMs);
+  const unread = times(5, () => client.begin("GET /key/a"));
+  await client.wait(limits.unsentStallMs - 500);
+  assert.ok(unread.every(({ reset }) => reset === undefined));
+  await client.wait(1_500);
   const other = await Http2Client.of(harness);
   const answer = await other.ask("GET /key/a");
   await client.wait();
-  assert.deepEqual(unread.flatMap(({ reset }) => reset ?? []), [Code.enhanceYourCalm]);
+  assert.deepEqual([...new Set(unread.flatMap(({ reset }) => reset ?? []))], [
+    Code.enhanceYourCalm,
+  ]);
   assert.equal(answer.reset, undefined);
 });
 

@@ -1,6 +1,7 @@
 /** Goes through every pool with greedy and modest callers, and accounts for every limit. */
 
 import assert from "node:assert/strict";
+import { NEARLY_FULL } from "../../../src/api/service/mod.ts";
 import { limits, type PoolName, POOLS } from "../../../src/base/mod.ts";
 import { LEVELS } from "../../../src/model/mod.ts";
 import { withReserve } from "../../../src/base/pool.ts";
@@ -20,6 +21,7 @@ type Row = {
   readonly small: Small;
   /** The limit that a lone caller can reach. */
   readonly lone: Limit;
+  readonly loneShare?: number;
   readonly uses: uses.Uses;
   /** What happens to the largest caller. It gets no text where the protocol has no room for one. */
   readonly greedy: "is refused" | "is refused without a text" | "waits" | "loses" | "loses its own";
@@ -36,12 +38,7 @@ const KIB = 1024;
 
 const ROWS: Record<PoolName, Row> = {
   connections: {
-    bounds: [
-      "connectionsMax",
-      "connectionsPerAddressMax",
-      "refusedConnectionsMax",
-      "connectionBufferBytesMax",
-    ],
+    bounds: ["connectionsMax", "connectionsPerAddressMax", "refusedConnectionsMax"],
     small: { connectionsMax: 24, connectionsPerAddressMax: 24 },
     lone: "connectionsMax",
     uses: uses.connections,
@@ -103,11 +100,12 @@ const ROWS: Record<PoolName, Row> = {
   },
   writes: {
     bounds: [
-      ...["writeBytesMax", "callerWriteBytesMax", "contendedWriteBytesMax"] as const,
+      ...["writeBytesMax", "contendedWriteBytesMax"] as const,
       ...["proposalBytesMax", "forwardBytesMax"] as const,
     ],
-    small: { writeBytesMax: 64 * KIB, callerWriteBytesMax: 32 * KIB, contendedWriteBytesMax: KIB },
-    lone: "callerWriteBytesMax",
+    small: { writeBytesMax: 64 * KIB, contendedWriteBytesMax: KIB },
+    lone: "writeBytesMax",
+    loneShare: 1 / 2,
     uses: uses.writes,
     greedy: "waits",
     crowd: "names",
@@ -172,7 +170,7 @@ const UNSHARED: Record<string, string> = {
     watchesPerStreamMax leaderlessMsMax clientChainCertificatesMax clientChainSignaturesMax
     pipelinedRequestsMax responseBatchBytes streamsPerConnectionMax headerBlockBytesMax
     headerBlockFramesMax controlFramesPerSecondMax`,
-  "for each caller": "lockBytesMax awaitedValueBytesMax",
+  "for each caller": "lockBytesMax",
   "the size of a step, after which the work goes on": `
     longReadBytes resumedPerStepMax forwardGatherMsMax applyEntriesPerTurnMax applyBytesPerTurnMax
     applyWorkPerTurnMax expiriesPerCommandMax rangeItemsPerTurnMax rangeChangesPerTurnMax
@@ -317,7 +315,7 @@ async function fill(
 
 for (const [name, row] of Object.entries(ROWS)) {
   const { small, greedy: fate, crowd, isByAddress } = row;
-  const loneMax = small[row.lone] as number;
+  const loneMax = (small[row.lone] as number) * (row.loneShare ?? 1);
 
   for (const [way, use] of Object.entries(row.uses)) {
     const asked = { name, use, amount: 1.25 * loneMax };
@@ -328,7 +326,8 @@ for (const [name, row] of Object.entries(ROWS)) {
         const { unit, peak, last } = await fill(scene, asked, () => greedy);
         // An answer counts fully for a moment, before the socket takes its beginning.
         const stepMax = name === "answers" ? 3 * uses.LARGE_BYTES : unit;
-        assert.ok(peak + stepMax > loneMax, `it got only ${peak} of ${loneMax}`);
+        const freeMax = name === "answers" ? NEARLY_FULL * loneMax : loneMax;
+        assert.ok(peak + stepMax > freeMax, `it got only ${peak} of ${loneMax}`);
         if (fate === "waits") await scene.harness.clock.advance(limits.requestTimeoutMs);
         const { used, max, refusals, largest } = scene.pool(name);
         assert.ok(used < loneMax + unit, `it got ${used} of ${loneMax}`);
@@ -377,7 +376,8 @@ for (const [way, use] of Object.entries(uses.answers)) {
       false,
       async (scene) => {
         const reader = await scene.caller("reader", "10.0.0.1");
-        const isWaitedFor = () => scene.harness.service.scheduler.hasUnsentBacklog("reader");
+        const { answers } = scene.harness.service.scheduler;
+        const isWaitedFor = () => answers.used > NEARLY_FULL * answers.max;
         while (!isWaitedFor()) await scene.take(use, reader);
         for (let count = 0; count < 8; count++) await scene.take(use, reader);
         await assertAllWork({ ...scene.parts as object });

@@ -92,13 +92,15 @@ Deno.test("a rush from a full address does not push out another caller before it
   await harness.stop();
 });
 
-Deno.test("near the memory limit, the largest user loses connections with large buffers", async () => {
-  const harness = await Harness.start({ bufferBytes: 16 * 2 ** 20 });
+Deno.test("when connections outgrow their share, the largest user loses some", async () => {
+  let bufferMib = 0;
+  const limits = { connectionBytesMax: 65 * 2 ** 20 };
+  const harness = await Harness.start({ limits, bufferBytes: () => bufferMib * 2 ** 20 });
   const [modest, busy] = [await harness.connect("modest"), await harness.connect("greedy")];
   await busy.exchange("GET /livez");
   for (let count = 0; count < 10; count++) await harness.connect("greedy");
-  for (const [bufferShare, open] of [[1, 12], [1 / 2, 4], [1 / 4, 2]]) {
-    Object.assign(harness.replica, { bufferShare });
+  for (const [mib, open] of [[5, 12], [16, 4], [32, 2]] as const) {
+    bufferMib = mib;
     await harness.clock.advance(300);
     assert.equal(harness.server.counters.open, open);
   }
@@ -107,11 +109,12 @@ Deno.test("near the memory limit, the largest user loses connections with large 
 });
 
 Deno.test("a connection that is closed for its buffers still gets the answer to its write", async () => {
-  const harness = await Harness.start({ bufferBytes: 2 ** 30 });
+  let bufferBytes = 0;
+  const harness = await Harness.start({ bufferBytes: () => bufferBytes });
   const open = gate(harness);
   const client = await harness.connect();
   await client.exchange(request("PUT /v1/storage/key/a", [], "1"));
-  Object.assign(harness.replica, { bufferShare: 1 / 2 });
+  bufferBytes = 2 ** 30;
   await harness.clock.advance(600);
   open();
   await harness.clock.advance(10);
@@ -120,13 +123,28 @@ Deno.test("a connection that is closed for its buffers still gets the answer to 
 });
 
 Deno.test("a connection that is closed for its buffers may finish its upload", async () => {
-  const harness = await Harness.start({ bufferBytes: 2 ** 30 });
+  let bufferBytes = 0;
+  const harness = await Harness.start({ bufferBytes: () => bufferBytes });
   const client = await harness.connect();
   const put = request("PUT /v1/storage/key/a", [], "12");
   await client.exchange(put.slice(0, -1));
-  Object.assign(harness.replica, { bufferShare: 1 / 2 });
+  bufferBytes = 2 ** 30;
   await harness.clock.advance(600);
   assert.deepEqual([statuses(await client.exchange("2")), client.ended], [[200], true]);
+  await harness.stop();
+});
+
+Deno.test("a body counts with what it is decoded to, and the largest still fits alone", async () => {
+  const harness = await Harness.start({ budget: { bodyBytesMax: 100_000 } });
+  const open = gate(harness);
+  const then = Array.from({ length: 1_000 }, (_, at) => ({ op: "delete", key: `${at}` }));
+  const transaction = request("POST /v1/storage/txn", [], JSON.stringify({ then }));
+  const [first, second] = [await harness.connect(), await harness.connect()];
+  assert.deepEqual(statuses(await first.exchange(transaction)), []);
+  assert.deepEqual(statuses(await second.exchange(transaction)), [503]);
+  open();
+  await harness.clock.advance(10);
+  assert.deepEqual(statuses(first.take()), [200]);
   await harness.stop();
 });
 

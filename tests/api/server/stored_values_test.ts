@@ -196,15 +196,32 @@ diskTest("a caller awaits only so many long values at a time", {}, async (cluste
   await write(cluster, pairs);
   const node = await restarted(cluster);
   const disk = cluster.disk("n1");
-  await withLimits({ awaitedValueBytesMax: 250 * KIB }, async () => {
-    disk.holdReads();
-    const reads = pairs.map(([name]) => node.begin(`GET /v1/storage/key/${PREFIX}${name}`));
-    await node.http2.wait(500);
-    assert.deepEqual([disk.heldReads, node.service.scheduler.waiting], [3, 7]);
+  node.service.scheduler.answers.max = 350 * KIB;
+  disk.holdReads();
+  const reads = pairs.map(([name]) => node.begin(`GET /v1/storage/key/${PREFIX}${name}`));
+  await node.http2.wait(500);
+  assert.deepEqual([disk.heldReads, node.service.scheduler.waiting], [3, 7]);
+  disk.releaseReads();
+  await node.until(() => reads.every(({ isComplete }) => isComplete));
+  assertSame(reads.map(({ body }) => body), pairs.map(([, value]) => value), "the values");
+});
+
+diskTest("events that were read are sent without waiting for room", {}, async (cluster) => {
+  await write(cluster, pairsOf(1, 100 * KIB));
+  const node = await restarted(cluster);
+  const [disk, { answers }] = [cluster.disk("n1"), node.service.scheduler];
+  disk.holdReads();
+  const watch = node.open("Watch/Watch", { create_request: { ...ALL_ITEMS, start_revision: 1 } });
+  await node.until(() => disk.heldReads > 0);
+  while (answers.used === 0) {
     disk.releaseReads();
-    await node.until(() => reads.every(({ isComplete }) => isComplete));
-    assertSame(reads.map(({ body }) => body), pairs.map(([, value]) => value), "the values");
-  });
+    disk.holdReads();
+    await node.until(() => disk.heldReads > 0);
+  }
+  answers.add(answers.largest() as string, answers.max);
+  disk.releaseReads();
+  const messages = await watch.allow(1e6).take(1_000);
+  assert.equal(messages.flatMap(({ events }) => events).length, 1);
 });
 
 diskTest("etcd's status counts the values in the size of the database", {}, async (cluster) => {

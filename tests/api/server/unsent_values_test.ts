@@ -51,7 +51,7 @@ const CASES: Record<string, Case> = {
   "a sorted range of many items": {
     values: Array(1_500).fill(2 * KIB),
     ...grpc("etcdserverpb.KV/Range", etcd.RANGE_REQUEST, { ...ALL_ITEMS, sort_target: 3 }),
-    heldBytes: 3_000 * KIB,
+    heldBytes: 500 * KIB,
   },
   "RangeStream with kept values": {
     values: KEPT,

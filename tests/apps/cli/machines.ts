@@ -39,6 +39,7 @@ const PROCESS: Context["ports"]["process"] = {
   memoryLimitBytes: () => MEMORY_BYTES,
   spareFiles: (enough) => enough,
   returnMemory: () => {},
+  privateBytes: () => undefined,
 };
 
 export type Machine = {

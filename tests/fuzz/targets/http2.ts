@@ -26,7 +26,6 @@ const limits = httpLimits(100, {
   headerBytesMax: 300,
   streamsPerConnectionMax: 3,
   pipelinedRequestsMax: 1,
-  unsentBytesMax: 150,
 });
 const counters = new HttpCounters();
 const echo: RouterOptions["routes"] = [{
@@ -91,7 +90,7 @@ export const http2Frames: Target = {
 async function serve(input: Uint8Array): Promise<Uint8Array[]> {
   const [memory, answers] = [
     new BodyMemoryBudget(250),
-    new UnsentAnswers(limits.unsentBytesMax, { now: () => 0 }),
+    new UnsentAnswers(new Pool("answers", 75), { now: () => 0 }),
   ];
   const streams = new Pool("streams", limits.streamsMax);
   const context = {

@@ -31,58 +31,6 @@ Deno.test("MemoryReturn acts once after many deletes, and again after the next s
   assert.equal(returnsAfter([10, 10, 10], applied), 2);
 });
 
-Deno.test("MemoryReturn has garbage collected early, but only when little memory is left", () => {
-  const clock = new VirtualClock();
-  let [collections, usage] = [0, usageOf(0, 0)];
-  const process = {
-    usage: () => usage,
-    memoryLimitBytes: () => 512 * MIB,
-    collectGarbage: () => collections++,
-  };
-  const memory = new MemoryReleaseScheduler({ clock, process });
-  const collectionsAfter = (residentMib: number, heaps: number[]): number => {
-    for (const heapMib of heaps) {
-      usage = usageOf(residentMib, heapMib);
-      clock.stall(1_000);
-      memory.tick({ sizeBytes: 0, applied: 0 }, 0);
-    }
-    return collections;
-  };
-  assert.equal(collectionsAfter(300, [30, 60, 120, 30]), 0);
-  assert.equal(collectionsAfter(400, [30, 40, 45, 30]), 1);
-  assert.equal(collectionsAfter(400, [200, 200, 240, 200]), 2, "objects that stay cause only one");
-});
-
-Deno.test("On a small node, a burst of large values is collected within a few ticks", () => {
-  const collections = [384, 4_096].map((limitMib) => {
-    const clock = new VirtualClock();
-    let [count, usage] = [0, usageOf(0, 0)];
-    const process = { usage: () => usage, collectGarbage: () => count++ };
-    const memory = new MemoryReleaseScheduler({ clock, process }, limitMib * MIB);
-    for (const bufferMib of [0, 120, 180, 130, 130, 131]) {
-      usage = { ...usageOf(100 + bufferMib, 30), bufferBytes: bufferMib * MIB };
-      clock.stall(100);
-      memory.tick({ sizeBytes: 0, applied: 0 }, 0);
-    }
-    return count;
-  });
-  assert.deepEqual(collections, [3, 0]);
-});
-
-Deno.test("Near the memory limit, buffers shrink, and freed memory is returned after growth", () => {
-  const clock = new VirtualClock();
-  let [returns, usage] = [0, usageOf(0, 0)];
-  const process = { usage: () => usage, returnMemory: () => returns++ };
-  const memory = new MemoryReleaseScheduler({ clock, process }, 1_000 * MIB);
-  const seen = [200, 450, 600, 610, 775, 900, 600].map((residentMib) => {
-    usage = { ...usageOf(residentMib, 0), cpuSeconds: usage.cpuSeconds + 2 };
-    clock.stall(2_000);
-    memory.tick({ sizeBytes: 0, applied: 1 }, 0);
-    return `${returns} ${memory.bufferShare.toFixed(3)}`;
-  });
-  assert.equal(seen.join(), "0 1.000,0 1.000,1 1.000,1 1.000,2 0.625,3 0.250,3 1.000");
-});
-
 Deno.test("MemoryReturn acts once when a node that has grown comes to rest", () => {
   const clock = new VirtualClock();
   let [returns, usage] = [0, usageOf(0, 0)];
@@ -122,9 +70,9 @@ Deno.test("Memory that was returned during a burst is returned again at rest", (
   const clock = new VirtualClock();
   let [returns, usage] = [0, usageOf(0, 0)];
   const process = { usage: () => usage, returnMemory: () => returns++ };
-  const memory = new MemoryReleaseScheduler({ clock, process }, 400 * MIB);
+  const memory = new MemoryReleaseScheduler({ clock, process });
   const seen = [[100, 1], [250, 1], [250, 0], [250, 0]].map(([residentMib, cpuShare]) => {
-    for (let second = 0; second < 30; second++) {
+    for (let second = 0; second < 130; second++) {
       usage = { ...usageOf(residentMib!, 0), cpuSeconds: usage.cpuSeconds + cpuShare! };
       clock.stall(1_000);
       memory.tick({ sizeBytes: 0, applied: 0 }, 0);

@@ -158,23 +158,23 @@ function quotasOf([memory, disk]: (number | undefined)[], settings = {}): number
 
 Deno.test("the quota follows from the disk, and that for keys from the memory", () => {
   const [bytes = 0, keyBytes = 0] = quotasOf([1_024, 40_960]);
-  assert.deepEqual([bytes, keyBytes], [10_240, 390]);
-  const items = 8 * 2 ** 30 / 4_096;
+  assert.deepEqual([bytes, keyBytes], [10_240, 188]);
+  const items = 2_000_000;
   assert.ok(items * (64 + 30 + 4_096) < bytes * MIB && items * (64 + 30) < keyBytes * MIB);
-  assert.deepEqual(quotasOf([1_024, 40_950]), [10_240, 390], "a size that varies");
-  assert.deepEqual(quotasOf([1_024, 3_072]), [1_024, 390], "what fitted into the memory");
-  assert.deepEqual(quotasOf([1_024, 1_024]), [512, 390], "what fitted as two snapshots");
-  assert.deepEqual(quotasOf([1_024, undefined]), [390, 390]);
+  assert.deepEqual(quotasOf([1_024, 40_950]), [10_240, 188], "a size that varies");
+  assert.deepEqual(quotasOf([1_024, 3_072]), [1_024, 188], "what fitted into the memory");
+  assert.deepEqual(quotasOf([1_024, 1_024]), [512, 188], "what fitted as two snapshots");
+  assert.deepEqual(quotasOf([1_024, undefined]), [188, 188]);
   assert.deepEqual(quotasOf([undefined, 1_024]), [512]);
   assert.deepEqual(quotasOf([undefined, undefined]), []);
   const machine = [1_024, 40_960];
-  assert.deepEqual(quotasOf(machine, { historyBytes: 4_096 * MIB }), [10_240, 390]);
-  assert.deepEqual(quotasOf(machine, { cacheBytes: 256 * MIB }), [10_240, 279]);
-  assert.deepEqual(quotasOf(machine, { quotaBytes: 20_000 * MIB }), [20_000, 390]);
-  assert.deepEqual(quotasOf(machine, { quotaBytes: 500 * MIB }), [500, 500]);
+  assert.deepEqual(quotasOf(machine, { historyBytes: 4_096 * MIB }), [10_240, 188]);
+  assert.deepEqual(quotasOf(machine, { cacheBytes: 256 * MIB }), [10_240, 109]);
+  assert.deepEqual(quotasOf(machine, { quotaBytes: 20_000 * MIB }), [20_000, 188]);
+  assert.deepEqual(quotasOf(machine, { quotaBytes: 500 * MIB }), [500, 188]);
 });
 
-Deno.test("remembered requests lower the quota for keys", async () => {
+Deno.test("the memory of the smallest member limits remembered requests and leases", async () => {
   const cluster = await SimCluster.started({ nodes: 1 });
   cluster.host("n1").process.memoryLimitBytes = () => 512 * MIB;
   await cluster.clock.advance(11_000);
@@ -184,11 +184,13 @@ Deno.test("remembered requests lower the quota for keys", async () => {
   const key = utf8("k");
   const value = new Uint8Array(MIB);
   await run({ checks: [], mutations: [{ kind: "put", key, value, contentType: "" }] });
-  assert.equal(node.metrics().status.ownKeyQuotaBytes, 167 * MIB);
-  for (let count = 0; count < 33; count++) {
+  for (let count = 0; count < 20; count++) {
     await run({ request: `r${count}`, checks: [], steps: [{ kind: "get", key }], elseSteps: [] });
   }
-  await cluster.clock.until(() => node.metrics().status.ownKeyQuotaBytes === 135 * MIB);
+  await cluster.clock.until(() => node.state.keyQuotaBytes === 69 * MIB);
+  await run({ request: "last", checks: [], mutations: [] });
+  assert.ok(node.state.uncountedBytes < 69 * MIB / 8, `${node.state.uncountedBytes} bytes`);
+  assert.equal(node.state.pools.find(({ name }) => name === "leases")?.max, 18_087);
 });
 
 Deno.test("a member announces both quotas, and a new one needs room for data and keys", async () => {
@@ -196,7 +198,7 @@ Deno.test("a member announces both quotas, and a new one needs room for data and
   cluster.host("n1").process.memoryLimitBytes = () => 512 * MIB;
   await fill(cluster);
   const { state } = cluster.node("n1");
-  await cluster.clock.until(() => state.keyQuotaBytes === 167 * MIB);
+  await cluster.clock.until(() => state.keyQuotaBytes === 69 * MIB);
   const refusalOf = (bytes: number, keyBytes: number) => {
     const application = { ...APPLICATION, quota: { bytes, keyBytes } };
     return checkQuota(

@@ -212,8 +212,8 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     name: "probe-without-entries",
     story: "The first probe of a new leader has no entry.",
     ...of("replication.ts"),
-    find: "new Progress(core.log.last.index)",
-    replace: "new Progress(core.log.last.index + 1)",
+    find: "new Progress(core.log.last.index,",
+    replace: "new Progress(core.log.last.index + 1,",
     expects: /liveness.* lacks entries/,
   },
   {

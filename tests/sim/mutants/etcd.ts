@@ -119,8 +119,8 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     name: "etcd-revision-in-two-messages",
     story: "Each event is sent in a message of its own.",
     ...of("api/etcd/watch.ts"),
-    find: ": [changes];",
-    replace: ": changes.map((change) => [change]);",
+    find: ": [event.changes];",
+    replace: ": event.changes.map((change) => [change]);",
     expects: /events up to .* of the model/,
   },
   {

@@ -48,7 +48,7 @@ export const SHARING_MUTANTS: readonly Mutant[] = [
     story: "A full pool of leases refuses everybody.",
     ...of("state/kv/executor.ts"),
     find: "leases.pool.fits(sender.account, 1, sender)",
-    replace: "leases.size < limits.leasesMax",
+    replace: "leases.size < leases.pool.max",
     expects: /gets no lease beside the greedy caller/,
   },
   {

@@ -80,7 +80,7 @@ Deno.test("KvState.apply() forgets requests by the cluster's time, which no cloc
 
 Deno.test("KvState.apply() keeps a bounded number of requests, the newest", () => {
   const usual = { ...limits };
-  Object.assign(limits, { requestsMax: 3 });
+  Object.assign(limits, { requestsMax: 3, requestsBytesMax: 1_000 });
   try {
     const world = new World();
     for (const name of ["r1", "r2", "r3", "r4"]) {
@@ -90,8 +90,8 @@ Deno.test("KvState.apply() keeps a bounded number of requests, the newest", () =
     assert.equal(world.state.request("r1"), undefined);
     assert.ok(world.state.request("r2") !== undefined);
     assert.equal(world.state.requestsForgottenMs("any"), 1_000_001);
-    Object.assign(limits, { requestsMax: 100, requestsBytesMax: 150 });
-    world.put("r".repeat(90), "long");
+    Object.assign(limits, { requestsMax: 100 });
+    for (const letter of "abcde") world.put(letter.repeat(200), "long");
     assert.equal(world.state.request("r4"), undefined);
   } finally {
     Object.assign(limits, usual);

@@ -182,7 +182,7 @@ spec:
                         sleep 2
                       done
                       echo "$said"
-          # All keys are in memory, and their quota follows from this limit: 1 GiB holds 390 MiB.
+          # All keys are in memory, and their quota follows from this limit: 1 GiB holds 188 MiB.
           # Without a limit, a replica would count on all the memory of its machine.
           resources:
             {{- toYaml .Values.resources | nindent 12 }}

@@ -241,7 +241,8 @@ export class ActionService {
     if (refused !== null) return err(refused);
     const { state } = replica;
     const present = new RangeReader(state, state.applied, turns);
-    const result = await this.#evaluate(step, { caller, present, budget: newReadBudget() });
+    const budget = newReadBudget(replica.budget);
+    const result = await this.#evaluate(step, { caller, present, budget });
     return result.ok ? ok({ revision: present.revision, result: result.value }) : result;
   }
 

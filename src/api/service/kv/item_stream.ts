@@ -5,13 +5,13 @@ import { type KeyValue, type StoredItem, withValue } from "../../../state/kv/mod
 import type { ServiceError } from "../errors.ts";
 import { type RangeReader, valueBytesOf } from "./range_reader.ts";
 
-export type ItemStream = {
+export type ItemStream<One = KeyValue> = {
   /**
    * Each call reads the same items again. If their revision is no longer in the history, or a value
    * is lost, it ends with null. To measure the result, values of the right length will do, so these
    * are not read.
    */
-  (use?: { readonly onlyMeasures: boolean }): AsyncGenerator<readonly KeyValue[] | null, void>;
+  (use?: { readonly onlyMeasures: boolean }): AsyncGenerator<readonly One[] | null, void>;
   /** Why the stream has ended with null. */
   failure(): ServiceError;
   /** The memory that it keeps in use at present. */
@@ -58,7 +58,8 @@ function foundBytesOf(items: readonly StoredItem[]): number {
 /** Nothing writes to this array, so the system gives it no memory. */
 let zeros = EMPTY;
 
-function withZeros(stored: StoredItem): KeyValue {
+/** The item with a value of the right length, which is not read. */
+export function withZeros(stored: StoredItem): KeyValue {
   if (zeros.length < stored.length) zeros = new Uint8Array(2 * stored.length);
   return { key: stored.key, item: withValue(stored, zeros.subarray(0, stored.length)) };
 }

@@ -6,7 +6,15 @@
  * few items in memory.
  */
 
-import { andThen, err, limits, type MaybePromise, ok, type Result } from "../../../base/mod.ts";
+import {
+  andThen,
+  err,
+  limits,
+  type MaybePromise,
+  type MemoryBudget,
+  ok,
+  type Result,
+} from "../../../base/mod.ts";
 import {
   type ActionCheck,
   type ActionStepResult,
@@ -54,10 +62,13 @@ const TOO_MUCH_TO_COMPARE = err(refusal(
   `At most ${limits.comparedBytesMax} bytes of values can be sorted or compared; use a smaller range.`,
 ));
 
-export function newReadBudget(): ReadBudget {
+/** With their encoding, kept values take three times their size, and two results must fit. */
+const KEPT_SHARE_OF_ANSWERS = 1 / 6;
+
+export function newReadBudget({ unsentBytesMax }: MemoryBudget): ReadBudget {
   return {
     items: limits.keptItemsMax,
-    bytes: limits.keptBytesMax,
+    bytes: Math.min(limits.keptBytesMax, KEPT_SHARE_OF_ANSWERS * unsentBytesMax),
     sortedItems: limits.sortedItemsMax,
     sortedBytes: limits.sortedBytesMax,
     comparedBytes: limits.comparedBytesMax,
@@ -213,7 +224,8 @@ function resultOf(
     return ok({ kind: "items", items: items.map(keyOnly), count, more });
   }
   const bytes = valueBytesOf(items);
-  if (items.length === 1 ? budget.bytes <= 0 : items.length > 0 && bytes > budget.bytes) {
+  const isLong = items.length > limits.keptItemsMax || (items.length > 0 && bytes > budget.bytes);
+  if (items.length === 1 ? budget.bytes <= 0 : isLong) {
     return ok({ kind: "items", items: streamOf(items, reader), count, more });
   }
   budget.bytes -= bytes;

@@ -3,16 +3,17 @@
  * account, and the account that has used the least time goes first. Sockets are polled after each
  * time slice, so a short request of a modest caller never waits for a backlog.
  *
- * Invariant: no queue waits for ever. Each limit here lets work through at a lower rate, and a
- * backlog of unsent answers ends when their clients have read them or have stopped reading.
+ * Invariant: no queue waits for ever. Each limit here lets work through at a lower rate.
  */
 
 import {
   type Account,
+  ANSWERS_MULTIPLE_MAX,
   BoundedQueue,
   type Clock,
   endOfTurn,
   limits,
+  MEMORY_COSTS,
   Pool,
 } from "../../../base/mod.ts";
 import { refusal, type ServiceError } from "../errors.ts";
@@ -64,6 +65,8 @@ const SLICE_STEPS_MAX = 16;
 const STEP_MS = 0.5;
 /** Each step counts as this long at least, so that accounts take turns on a simulated clock too. */
 const STEP_MS_MIN = 0.01;
+/** With more of the pool of answers in use, the long ones that are being built might not fit. */
+export const NEARLY_FULL = 3 / 4;
 const QUEUES = 6;
 const IDLE_QUEUES_MIN = 256;
 
@@ -72,6 +75,7 @@ class Waiters {
   readonly #all = new Set<() => void>();
   /** The iterator is kept, because a new one would have to skip all deleted entries again. */
   readonly #oldest = this.#all.values();
+  #heldSince = Infinity;
 
   get length(): number {
     return this.#all.size;
@@ -83,6 +87,18 @@ class Waiters {
 
   delete(resume: () => void): void {
     this.#all.delete(resume);
+    if (this.length === 0) this.#heldSince = Infinity;
+  }
+
+  /**
+   * Whether they wait for room. Some go on after a long time without it, because the answers that
+   * take the room may wait for them, as those of pipelined requests do.
+   */
+  waitsFor(isFull: boolean, now: number): boolean {
+    this.#heldSince = Math.min(this.#heldSince, now);
+    if (isFull && now - this.#heldSince < 2 * limits.unsentStallMs) return true;
+    this.#heldSince = Infinity;
+    return false;
   }
 
   /** Resumes the oldest waiters, and returns their number. */
@@ -106,8 +122,8 @@ class AccountQueues {
   /** Long work that does not count as a waiting read. */
   readonly longEvents = new Waiters();
   readonly longWrites = new Waiters();
-  /** The reads that wait for the disk, and the size of what they will return. */
-  readonly onDisk = { count: 0, bytes: 0 };
+  /** The reads that wait for the disk. */
+  onDisk = 0;
   readonly burst: Burst = { size: 0, lastAt: -Infinity };
   readonly demand: Demand = { average: 0, lastAt: -Infinity };
   running = 0;
@@ -128,8 +144,8 @@ class AccountQueues {
 export class Scheduler {
   /** The requests of each account that run or wait to start. */
   readonly requests = new Pool("requests", limits.runningRequestsMax);
-  /** Whether the account has so many unsent answers that its long reads and watches should wait. */
-  hasUnsentBacklog: (account: Account) => boolean = () => false;
+  /** The answers that wait for the disk or for their clients. Near its limit, long work waits. */
+  readonly answers: Pool;
   readonly #clock: Clock;
   readonly #ofCallers = new Map<Account, AccountQueues>();
   /** Public requests queue separately, so that other requests from an address delay no probe. */
@@ -145,7 +161,8 @@ export class Scheduler {
   #isSliceOver = false;
   #sweepAtSize = IDLE_QUEUES_MIN;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, answerBytesMax: number) {
+    this.answers = new Pool("answers", answerBytesMax);
     this.#clock = clock;
     this.#throttle = new Throttle(clock, () => void this.#run());
   }
@@ -222,15 +239,14 @@ export class Scheduler {
 
   async #awaitDisk<T>(account: Account, read: Promise<T>, bytes: number): Promise<T> {
     const queues = this.#queuesOf(account);
-    const { onDisk } = queues;
-    onDisk.count++;
-    onDisk.bytes += bytes;
+    queues.onDisk++;
+    this.answers.add(account, bytes);
     if (queues.starts.length > 0) void this.#run();
     try {
       return await read;
     } finally {
-      onDisk.count--;
-      onDisk.bytes -= bytes;
+      queues.onDisk--;
+      this.answers.add(account, -bytes);
       if (!queues.isEmpty) void this.#run();
     }
   }
@@ -239,7 +255,7 @@ export class Scheduler {
     const { isStranger, demand, running, longReads, paused, onDisk } = queues;
     if (isStranger) return running < limits.publicRequestsMax;
     // Long work takes turns anyway, and must not keep its caller's short requests from starting.
-    const short = running - longReads.length - paused.length - onDisk.count;
+    const short = running - longReads.length - paused.length - onDisk;
     return running < limits.runningRequestsMax && short < this.#throttle.runningMax(demand, now);
   }
 
@@ -266,7 +282,7 @@ export class Scheduler {
   #forgetIdle(): void {
     for (const byAccount of [this.#ofCallers, this.#ofStrangers]) {
       for (const one of byAccount.values()) {
-        const isIdle = one.running + one.onDisk.count === 0 && !this.#waiting.has(one);
+        const isIdle = one.running + one.onDisk === 0 && !this.#waiting.has(one);
         if (isIdle) byAccount.delete(one.account);
       }
     }
@@ -343,7 +359,7 @@ export class Scheduler {
       case 0:
         return queues.paused.resume(queues.stepSize);
       case 1:
-        return this.#wakeSome(queues);
+        return this.#wakeSome(queues, now);
       case 2:
         return this.#beginLong(queues, queues.longReads, now);
       case 3:
@@ -355,22 +371,38 @@ export class Scheduler {
     }
   }
 
-  #wakeSome({ account, watches, stepSize }: AccountQueues): number {
-    return watches.length === 0 || this.hasUnsentBacklog(account) ? 0 : watches.resume(stepSize);
+  #wakeSome(queues: AccountQueues, now: number): number {
+    const { account, watches, stepSize } = queues;
+    if (watches.length === 0) return 0;
+    return watches.waitsFor(this.#hasBacklog(account), now) ? 0 : watches.resume(stepSize);
   }
 
-  /**
-   * Begins only one, so that its answer counts as unsent before the next one begins. Answers that
-   * wait for the disk do not count yet, so they have a limit of their own.
-   */
+  /** The largest users of a nearly full pool wait, so that the others need not. */
+  #hasBacklog(account: Account): boolean {
+    const { answers } = this;
+    if (answers.used <= NEARLY_FULL * answers.max) return false;
+    const held = answers.heldBy(account);
+    return held > 0 && !answers.holdings.values().some((other) => other > 2 * held);
+  }
+
+  /** Begins only one, so that its answer counts as unsent before the next one begins. */
   #beginLong(queues: AccountQueues, waiters: Waiters, now: number): number {
-    const { account, paused, longReadAt, onDisk } = queues;
+    const { account, paused, longReadAt } = queues;
     const isOverdue = now >= longReadAt + LONG_READ_INTERVAL_MS;
     const hasRoom = paused.length < limits.longReadsMax * (isOverdue ? OVERDUE_FACTOR : 1);
-    if (waiters.length === 0 || !hasRoom || this.hasUnsentBacklog(account)) return 0;
-    if (waiters !== queues.longWrites && onDisk.bytes >= limits.awaitedValueBytesMax) return 0;
+    if (waiters.length === 0 || !hasRoom) return 0;
+    const isFull = this.#hasBacklog(account) || this.answers.used > this.answers.max ||
+      !this.#hasMemoryForWork(queues);
+    if (waiters.waitsFor(isFull, now)) return 0;
     queues.longReadAt = now;
     return waiters.resume(1);
+  }
+
+  /** Answers that are being built are not in the pool yet. One who builds none may begin sooner. */
+  #hasMemoryForWork({ paused }: AccountQueues): boolean {
+    const count = this.#waiting.values().reduce((sum, one) => sum + one.paused.length, 0);
+    const multiple = paused.length === 0 ? ANSWERS_MULTIPLE_MAX : 1;
+    return count * MEMORY_COSTS.longRead < multiple * this.answers.max;
   }
 
   #startSome(queues: AccountQueues, now: number): number {

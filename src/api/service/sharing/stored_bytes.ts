@@ -13,6 +13,9 @@ import {
 /** A range with more items counts as the most that a transaction can read. */
 const EXAMINED_ITEMS_MAX = 16;
 
+/** A write that touches this much has all the room of its caller, so more need not be counted. */
+const STORED_BYTES_MAX = limits.writeBytesMax / 2;
+
 /** The part of a range that is read: its first `limit` items, or with `reverse` its last ones. */
 type Page = { readonly limit: number; readonly reverse: boolean };
 
@@ -53,7 +56,7 @@ export function storedBytesOf(command: Command, state: KvState): number {
       if (!("end" in keys)) return;
       // Compared values are not returned, so no limit on results bounds them.
       const hasMany = target === "value" && state.count(keys) > EXAMINED_ITEMS_MAX;
-      if (hasMany) bytes += limits.callerWriteBytesMax;
+      if (hasMany) bytes += STORED_BYTES_MAX;
       else if (target === "value") bytes += storedBytesIn(keys, state);
       else count(keys);
     },
@@ -66,5 +69,5 @@ export function storedBytesOf(command: Command, state: KvState): number {
       }
     },
   });
-  return Math.min(bytes, limits.callerWriteBytesMax);
+  return Math.min(bytes, STORED_BYTES_MAX);
 }

@@ -16,12 +16,13 @@ const LATE_SHARE = 3 / 4;
 type Waiter = { readonly bytes: number; readonly lateAt: number; admit(): void };
 
 export class WriteQueue {
-  readonly pool = new Pool("writes", limits.writeBytesMax);
+  readonly pool: Pool;
   readonly #clock: Clock;
   readonly #scheduler: Scheduler;
   readonly #waiting = new Map<Account, Set<Waiter>>();
 
-  constructor(clock: Clock, scheduler: Scheduler) {
+  constructor(clock: Clock, scheduler: Scheduler, bytesMax: number) {
+    this.pool = new Pool("writes", bytesMax);
     this.#clock = clock;
     this.#scheduler = scheduler;
   }
@@ -76,7 +77,7 @@ export class WriteQueue {
   #hasRoom(account: Account): boolean {
     const ownMax = this.#scheduler.hasRival(account)
       ? limits.contendedWriteBytesMax
-      : limits.callerWriteBytesMax;
+      : this.pool.max / 2;
     return this.pool.used < this.pool.max && this.pool.heldBy(account) < ownMax;
   }
 

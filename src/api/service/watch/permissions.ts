@@ -69,8 +69,13 @@ export class WatchPermissions {
   }
 
   includes(key: Uint8Array): boolean {
-    const { watch, read } = this.#grants;
-    return (watch.includes?.(key) ?? true) && (read.includes?.(key) ?? true);
+    return includes(this.#grants, key);
+  }
+
+  /** Like `includes`, but later changes of the rules do not affect it. */
+  frozen(): (key: Uint8Array) => boolean {
+    const grants = this.#grants;
+    return (key) => includes(grants, key);
   }
 
   /**
@@ -88,9 +93,8 @@ export class WatchPermissions {
    */
   goneAt(changes: readonly Change[], options: GoneOptions): Promise<Revision | null> | null {
     const first = changes[0];
-    if (first === undefined) return null;
-    const readsSince = this.#readsSince ??= this.#access.readsSince(this.#caller);
-    if (first.revision > readsSince) return null;
+    if (first === undefined || !this.isOlderThanName(first.revision)) return null;
+    const readsSince = this.#readsSince as Revision;
     const { state, isWanted } = options;
     const older = changes.filter((one) =>
       one.revision <= readsSince && this.includes(one.key) && isWanted(one)
@@ -98,6 +102,10 @@ export class WatchPermissions {
     return older.length === 0
       ? null
       : findGone(older, Math.min(readsSince, state.applied), options);
+  }
+
+  isOlderThanName(revision: Revision): boolean {
+    return revision <= (this.#readsSince ??= this.#access.readsSince(this.#caller));
   }
 
   /** Refuses a range in which the caller may see no key. */
@@ -122,6 +130,10 @@ async function findGone(
     if (change.item !== null && await reader.wasGone(change) !== false) return since;
   }
   return null;
+}
+
+function includes({ watch, read }: Grants, key: Uint8Array): boolean {
+  return (watch.includes?.(key) ?? true) && (read.includes?.(key) ?? true);
 }
 
 function grantsOf(access: Access, caller: Caller): Result<Grants, ServiceError> {

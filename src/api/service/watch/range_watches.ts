@@ -31,6 +31,7 @@ import {
   type KeyRange,
   type LogEntryChangesBatch,
   type LogEntryChangesQuery,
+  type LongEntry,
   rangeOfKeys,
   type Revision,
 } from "../../../state/kv/mod.ts";
@@ -45,6 +46,7 @@ import {
   UNREADABLE_HISTORY,
 } from "../errors.ts";
 import { checkKeys } from "../validation.ts";
+import { type ChangeStream, changeStreamOf } from "./change_stream.ts";
 import { CURSOR_BEFORE_HISTORY, WatchCursor } from "./cursor.ts";
 import { WatchPermissions } from "./permissions.ts";
 import type { QuietSpan } from "./quiet_spans.ts";
@@ -82,6 +84,8 @@ export type RangeWatchRequest = {
 export type StreamEvent<W> =
   /** All changes of the watch up to `revision` have been returned now. */
   | { kind: "changes"; watch: W; revision: Revision; changes: readonly Change[] }
+  /** The same for one long revision. It is the last of the events that are taken together. */
+  | { kind: "longRevision"; watch: W; revision: Revision; changes: ChangeStream }
   /** There are no further changes up to `revision`, for `watch` or (if null) for all watches. */
   | { kind: "progress"; watch: W | null; revision: Revision }
   /** The watch has ended. `revision` is the first one at which a new one can begin. */
@@ -105,6 +109,13 @@ type Watch<W> = {
   resumesAt: Revision;
   /** The timer tick at which the watch gets a progress event, unless a change is sent first. */
   progressAt: number;
+};
+
+/** `stream` has those changes of a long revision that the watch gets, if there are any. */
+type Batch = LogEntryChangesBatch & {
+  readonly stream?: ChangeStream;
+  /** Whether that revision is an event for such a watch, also if it is hidden from this caller. */
+  readonly isEvent?: boolean;
 };
 
 const TICK_MS = 1_000;
@@ -189,8 +200,7 @@ export class WatchStream<W extends RangeWatchRequest> {
    * The read of the first due watch, if it had to wait for the disk. `batch` is undefined until it
    * has ended. The other watches wait too, so that a stream has only one batch in memory.
    */
-  #slowRead: { watch: Watch<W>; after: Revision; batch?: LogEntryChangesBatch | null } | null =
-    null;
+  #slowRead: { watch: Watch<W>; after: Revision; batch?: Batch | null } | null = null;
   #failure: ServiceError | null = null;
 
   constructor(options: StreamOptions, permissions: WatchPermissions) {
@@ -278,6 +288,7 @@ export class WatchStream<W extends RangeWatchRequest> {
     const events: StreamEvent<W>[] = [];
     const upTo = Math.min(state.applied, this.#requestedProgress ?? Infinity);
     this.#takeChanges(events, upTo);
+    if (events.at(-1)?.kind === "longRevision") return ok(events);
     if (upTo === this.#requestedProgress) this.#takeRequestedProgress(events, upTo);
     else if (this.#requestedProgress === null) this.#takeQuiet(events, upTo);
     return ok(events);
@@ -331,6 +342,8 @@ export class WatchStream<W extends RangeWatchRequest> {
   /** Waits only for the stream's next turn. */
   yield(): Promise<void> {
     this.#takenBytes = 0;
+    // A batch that was read must not wait for room, because it takes room until it is sent.
+    if (this.#slowRead?.batch !== undefined) return this.#options.turns.pause();
     return this.#waiter.yield(this.#isLong);
   }
 
@@ -390,7 +403,7 @@ export class WatchStream<W extends RangeWatchRequest> {
   }
 
   #takeChanges(events: StreamEvent<W>[], upTo: Revision): void {
-    const { state } = this.#options.replica;
+    const { replica: { state }, turns } = this.#options;
     let countMax: number = limits.streamChangesPerTurnMax;
     const isShort = !this.#isLong;
     const turnBytesMax = isShort ? limits.longReadBytes : limits.watchBytesPerTurnMax;
@@ -403,7 +416,8 @@ export class WatchStream<W extends RangeWatchRequest> {
       if (countMax <= 0 || this.#isLong) return;
       const { request, range, cursor } = watch;
       const { wantsPrevious } = request;
-      const batch = this.#read(watch, { range, upTo, countMax, bytesMax, isShort, wantsPrevious });
+      const query = { range, upTo, countMax, bytesMax, isShort, wantsPrevious, pause: turns.pause };
+      const batch = this.#read(watch, query);
       if (batch === undefined) return;
       if (batch === null && state.history.hasAllAfter(cursor.position)) {
         this.#failure = UNREADABLE_HISTORY;
@@ -422,10 +436,15 @@ export class WatchStream<W extends RangeWatchRequest> {
       }
       const changes = withoutOmitted(batch.changes, request);
       const wanted = this.#permissions.filter(changes);
-      watch.quietAfter = changes.at(-1)?.revision ?? watch.quietAfter;
-      if (wanted.length > 0) {
-        events.push({ kind: "changes", watch: request, revision: batch.upTo, changes: wanted });
-        watch.lastSent = (wanted.at(-1) as Change).revision;
+      const { stream, isEvent, upTo: revision } = batch;
+      watch.quietAfter = isEvent ? revision : changes.at(-1)?.revision ?? watch.quietAfter;
+      if (stream !== undefined || wanted.length > 0) {
+        events.push(
+          stream === undefined
+            ? { kind: "changes", watch: request, revision, changes: wanted }
+            : { kind: "longRevision", watch: request, revision, changes: stream },
+        );
+        watch.lastSent = wanted.at(-1)?.revision ?? revision;
         watch.createdAt = null;
         watch.progressAt = this.#nextProgressAt(request);
         this.#quiet.delete(watch);
@@ -436,6 +455,7 @@ export class WatchStream<W extends RangeWatchRequest> {
       cursor.skipTo(batch.upTo);
       if (cursor.revision < state.applied) this.#due.add(watch);
       else cursor.listen(() => this.#makeDue(watch));
+      if (stream !== undefined) return;
     }
   }
 
@@ -444,7 +464,7 @@ export class WatchStream<W extends RangeWatchRequest> {
   }
 
   /** The next changes of `watch`, or undefined if the stream will be woken when they are there. */
-  #read(watch: Watch<W>, query: LogEntryChangesQuery): LogEntryChangesBatch | null | undefined {
+  #read(watch: Watch<W>, query: LogEntryChangesQuery): Batch | null | undefined {
     const { replica: { state }, batches } = this.#options;
     if (this.#isReading) return undefined;
     const [earlier, after] = [this.#slowRead, watch.cursor.revision];
@@ -452,35 +472,58 @@ export class WatchStream<W extends RangeWatchRequest> {
     if (earlier?.watch === watch && earlier.after === after) return earlier.batch;
     const found = batches.read(state, after, { ...query, rangeId: watch.rangeId });
     const batch = found instanceof Promise
-      ? this.#waiter.awaitDisk(found).then((later) => this.#unlessGone(watch, later))
-      : this.#unlessGone(watch, found);
+      ? this.#waiter.awaitDisk(found).then((later) => this.#examine(watch, later))
+      : this.#examine(watch, found);
     if (!(batch instanceof Promise)) return batch;
     const read: typeof earlier = this.#slowRead = { watch, after };
     void batch.then((later) => {
       read.batch = later;
-      this.wake();
+      this.#waiter.resumeNow();
     });
     return undefined;
   }
 
   /** Ends a watch that would get a value that was gone before its caller's name existed. */
-  #unlessGone(
-    watch: Watch<W>,
-    batch: LogEntryChangesBatch | null,
-  ): MaybePromise<LogEntryChangesBatch | null> {
+  #examine(watch: Watch<W>, batch: LogEntryChangesBatch | null): MaybePromise<Batch | null> {
+    if (batch?.long !== undefined) return this.#examineLong(watch, batch, batch.long);
+    const gone = batch && this.#endsIfGone(watch, batch.changes);
+    return gone === null ? batch : gone.then((hasEnded) => hasEnded ? null : batch);
+  }
+
+  async #examineLong(watch: Watch<W>, batch: Batch, long: LongEntry): Promise<Batch | null> {
     const { replica: { state }, turns } = this.#options;
     const { request } = watch;
-    const gone = batch && this.#permissions.goneAt(batch.changes, {
+    const options = { state, turns, wantsPrevious: request.wantsPrevious ?? false };
+    const isVisible = this.#permissions.frozen();
+    const all = changeStreamOf(long, { ...options, isWanted: (one) => !isOmitted(one, request) });
+    let [isEvent, isSeen] = [false, false];
+    for await (const page of all({ onlyMeasures: true })) {
+      if (page === null || await this.#endsIfGone(watch, page)) return null;
+      isEvent = true;
+      isSeen ||= page.some(({ key }) => isVisible(key));
+      if (isSeen && !this.#permissions.isOlderThanName(batch.upTo)) break;
+    }
+    const isWanted = (one: Pick<Change, "key"> & { item: unknown }) =>
+      !isOmitted(one, request) && isVisible(one.key);
+    return {
+      ...batch,
+      isEvent,
+      ...isSeen && { stream: changeStreamOf(long, { ...options, isWanted }) },
+    };
+  }
+
+  #endsIfGone(watch: Watch<W>, changes: readonly Change[]): Promise<boolean> | null {
+    const { replica: { state }, turns } = this.#options;
+    const { request } = watch;
+    return this.#permissions.goneAt(changes, {
       ...{ state, turns, wantsPrevious: request.wantsPrevious },
       isWanted: (change) => !isOmitted(change, request),
-    });
-    if (gone === null) return batch;
-    return gone.then((goneAt) => {
-      if (goneAt === null) return batch;
+    })?.then((goneAt) => {
+      if (goneAt === null) return false;
       watch.cursor.moveTo(CURSOR_BEFORE_HISTORY);
       watch.resumesAt = Math.max(watch.resumesAt, goneAt + 1);
-      return null;
-    });
+      return true;
+    }) ?? null;
   }
 
   /**
@@ -541,7 +584,10 @@ function withoutOmitted(changes: readonly Change[], request: RangeWatchRequest):
   return changes.filter((change) => !isOmitted(change, request));
 }
 
-function isOmitted({ item }: Change, { omitsPuts, omitsDeletes }: RangeWatchRequest): boolean {
+function isOmitted(
+  { item }: { readonly item: unknown },
+  { omitsPuts, omitsDeletes }: RangeWatchRequest,
+): boolean {
   return (item === null ? omitsDeletes : omitsPuts) === true;
 }
 

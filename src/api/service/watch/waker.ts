@@ -170,6 +170,11 @@ export class Waiter {
   /** Ends any wait at once, so that an ended watch does not stay in a queue. */
   end(): void {
     this.#isEnded = true;
+    this.resumeNow();
+  }
+
+  /** Ends any wait without a turn. */
+  resumeNow(): void {
     this.#timer?.cancel();
     const resume = this.#resume ?? this.#queued;
     this.#resume = this.#queued = null;

@@ -78,7 +78,7 @@ export type WatchOptions = {
   readonly caller: Caller;
 };
 
-type InitialItems = AsyncGenerator<readonly KeyValue[], ServiceError | null>;
+type InitialItems = AsyncGenerator<KeyValue[], ServiceError | null>;
 
 export class Watch {
   /** Whether the caller may see only a part of the keys. */
@@ -234,7 +234,8 @@ export class Watch {
   }
 
   #initial({ done, value }: Awaited<ReturnType<InitialItems["next"]>>): WatchEvent[] {
-    if (!done) return value.map(({ key, item }) => ({ kind: "put", key, item }));
+    // The page is emptied, because the generator keeps it until the watch has its next turn.
+    if (!done) return value.splice(0).map(({ key, item }) => ({ kind: "put", key, item }));
     if (value !== null) return value === REFUSALS.compacted ? [this.#reset()] : this.#close(value);
     this.#items = null;
     this.#more = this.#isLong = false;

@@ -1,4 +1,4 @@
-/** The limits on memory of this process's control group on Linux, and of the groups above it. */
+/** The limits on memory of this process's control groups on Linux, and what counts towards them. */
 
 import { hasDenoPermission, tryOrUndefined } from "../calls.ts";
 
@@ -21,10 +21,18 @@ const LIMIT = /^(?:hierarchical_memory_limit )?(\d+)$/m;
 const FILE_BYTES_MAX = 8192;
 
 let keptFiles: readonly Deno.FsFile[] | undefined;
+let statusFile: Deno.FsFile | undefined;
 
 /** Opens the cgroup files early: Deno needs all permissions to open them, but not to read them. */
 export function preopenCgroupFiles(): void {
   keptFiles = openFiles();
+  statusFile = tryOrUndefined(() => Deno.openSync("/proc/self/status"));
+}
+
+/** The memory that the kernel cannot take back. Undefined before {@link preopenCgroupFiles}. */
+export function privateBytes(): number | undefined {
+  const kib = statusFile && /^RssAnon:\s*(\d+)/m.exec(textOf(statusFile))?.[1];
+  return kib ? 1024 * Number(kib) : undefined;
 }
 
 /** Returns the cgroup memory limits in bytes. An unset limit is left out, or is a huge number. */
@@ -46,8 +54,9 @@ function openFiles(): Deno.FsFile[] {
   }).flatMap((path) => tryOrUndefined(() => Deno.openSync(path)) ?? []);
 }
 
+const bytes = new Uint8Array(FILE_BYTES_MAX);
+
 function textOf(file: Deno.FsFile): string {
-  const bytes = new Uint8Array(FILE_BYTES_MAX);
   file.seekSync(0, Deno.SeekMode.Start);
   return new TextDecoder().decode(bytes.subarray(0, file.readSync(bytes) ?? 0));
 }

@@ -2,6 +2,7 @@
 
 import { preopenCgroupFiles } from "./control_group.ts";
 import { prepareCountOfOpenFiles } from "./open_files.ts";
+import { prepareTrim } from "../workarounds/memory.ts";
 
 /** The C library of each system, and its number for `RLIMIT_NOFILE`. */
 const SYSTEMS: Partial<Record<string, { readonly library: string; readonly resource: number }>> = {
@@ -14,6 +15,7 @@ const OPEN_FILES_MAX = 1n << 20n;
 export function runPrivilegedSetup(): void {
   preopenCgroupFiles();
   prepareCountOfOpenFiles();
+  prepareTrim();
   // `deno run` raises the limit on open files by itself, but a compiled binary does not.
   if (Deno.build.standalone) raiseFileLimit();
 }

@@ -2,9 +2,9 @@
 
 import type { Process } from "../../../base/mod.ts";
 import { hasDenoPermission } from "../calls.ts";
-import { controlGroupLimits } from "./control_group.ts";
+import { controlGroupLimits, privateBytes } from "./control_group.ts";
 import { countOpenFiles, hasRoomForFiles } from "./open_files.ts";
-import { returnMemory, triggerGarbageCollection } from "../workarounds/memory.ts";
+import { freeMemoryNow, returnMemory } from "../workarounds/memory.ts";
 import { nodeProcess } from "../built_ins.ts";
 
 export const systemProcess: Process = {
@@ -20,8 +20,9 @@ export const systemProcess: Process = {
     };
   },
   memoryLimitBytes,
-  returnMemory: (signal) => returnMemory(systemProcess, signal),
-  collectGarbage: triggerGarbageCollection,
+  privateBytes: () => privateBytes() ?? Deno.memoryUsage().rss,
+  returnMemory,
+  freeMemoryNow,
   spareFiles: (enough) => hasRoomForFiles(enough) ? enough : tryFiles(enough).count,
 };
 

@@ -32,10 +32,11 @@ export async function listenForClients(
   options: TlsListenOptions,
 ): Promise<TlsListener> {
   const { credentials, clientsCertified, accept, refused, onCertificate } = options;
+  const { handshakesMax = limits.halfOpenClientsMax } = options;
   const isAsked = (credentials.clientAuthorities ?? credentials.issued) !== undefined;
   const handshakes = new UnfinishedHandshakes({
-    max: limits.halfOpenClientsMax,
-    perAddressMax: limits.halfOpenClientsPerAddressMax,
+    max: handshakesMax,
+    perAddressMax: Math.min(limits.halfOpenClientsPerAddressMax, handshakesMax),
     freeConnections: options.freeConnections,
     timeoutMs: limits.clientHandshakeTimeoutMs,
     unproven: UNFINISHED,

@@ -90,7 +90,7 @@ export class UnfinishedHandshakes {
     handshake.since = Infinity;
     const account = addressAccount(handshake.remote.host);
     const resume = (): void => {
-      // The places that this rush has used may have been withdrawn for lack of memory.
+      // The places that this rush has used may have been taken by connections since.
       const { max, freeConnections } = this.#options;
       const [oldest] = this.pool.used > max + (freeConnections?.() ?? 0)
         ? this.#limit.rivalsOf("")

@@ -1,6 +1,9 @@
-/** Makes the runtime free memory. It has no function for this, so side effects are used. */
+/** Makes the runtime and the C library free memory, for which Deno has no function. */
 
-import { freeBytes, limits, type Process } from "../../../base/mod.ts";
+import { freeBytes } from "../../../base/mod.ts";
+import { hasDenoPermission, tryOrUndefined } from "../calls.ts";
+
+const TRIM = { malloc_trim: { parameters: ["usize"], result: "i32" } } as const;
 
 /**
  * An allocation of `bytes + residentShare * RSS + heaps * heap size` makes V8 begin a full garbage
@@ -26,30 +29,42 @@ export function countClosedSocketForGc(kind: keyof typeof SOCKETS_MAX): void {
   triggerGarbageCollection();
 }
 
-/**
- * Returns freed memory, which glibc would keep, to the system. Deno does that when a worker ends
- * (https://github.com/denoland/deno/pull/32617), so this starts a worker that does nothing.
- */
-export function returnMemory(process: Pick<Process, "spareFiles">, signal?: AbortSignal): void {
+/** Makes glibc return the freed memory that it would keep. Other C libraries do that by themselves. */
+let trim: (() => unknown) | undefined;
+
+/** Call it while the process may still load native code. */
+export function prepareTrim(): void {
+  if (trim !== undefined || !hasDenoPermission({ name: "ffi" })) return;
+  const libc = tryOrUndefined(() => Deno.dlopen("libc.so.6", TRIM));
+  trim = () => libc?.symbols.malloc_trim(0n);
+}
+
+/** Collects garbage in small steps, and then returns the freed memory to the system. */
+export function returnMemory(signal?: AbortSignal): void {
   triggerGarbageCollection();
-  if (Deno.build.os !== "linux") return;
   const cancel = () => clearTimeout(timer);
   const timer = setTimeout(() => {
     signal?.removeEventListener("abort", cancel);
-    // The runtime ends the whole process if it cannot open the files of a worker.
-    if (process.spareFiles(limits.openFilesPerThread) < limits.openFilesPerThread) return;
-    const worker = new Worker("data:text/javascript,close()", { type: "module" });
-    worker.onerror = (event) => event.preventDefault(); // then the memory stays with the process
+    trim?.();
   }, COLLECTION_MS);
   Deno.unrefTimer(timer);
   signal?.addEventListener("abort", cancel, { once: true });
+}
+
+/** `gc` needs a flag of V8 (tools/npm/deno_options.js), which a program that embeds a node may lack. */
+export function freeMemoryNow(): void {
+  const { gc = () => triggerGarbageCollection() } = globalThis as { gc?: (how: object) => void };
+  gc({ type: "major" });
+  // Another thread frees the buffers, and only the next collection waits for it.
+  gc({ type: "minor" });
+  trim?.();
 }
 
 /**
  * Allocates so much that V8 begins a full collection. The system never provides this memory,
  * because nothing is written to it.
  */
-export function triggerGarbageCollection(): void {
+function triggerGarbageCollection(): void {
   const { rss, heapUsed } = Deno.memoryUsage();
   const bytes = ENOUGH.bytes + Math.ceil(ENOUGH.residentShare * rss) + ENOUGH.heaps * heapUsed;
   try {

@@ -54,11 +54,21 @@ export type LogEntryChangesQuery = Omit<ChangeQuery, "prefix"> & {
   /** The last entry to examine. */
   readonly upTo: Revision;
   readonly wantsPrevious?: boolean | undefined;
+  /** Lets other work run between the blocks of a long entry. */
+  readonly pause?: () => Promise<void>;
+};
+
+/** The changes of an entry that are too many to keep in memory. */
+export type LongEntry = {
+  /** Each call finds the same changes again, some at a time. It ends with null if they are gone. */
+  pages(): AsyncGenerator<readonly StoredChange[] | null, void>;
 };
 
 export type LogEntryChangesBatch<One = Change> = {
   /** Set if the revision `upTo` has too many changes in the range. There are none then. */
   readonly isTooLong?: true;
+  /** Set in place of `changes` if the revision `upTo` is the only one, and is long. */
+  readonly long?: LongEntry;
   /** The changes found, with at most one for each key and log entry. */
   readonly changes: readonly One[];
   /** The last entry that was examined. */
@@ -81,7 +91,7 @@ const READ_CHANGE_BYTES = 400;
 export class ChangeReader {
   readonly #history: History;
   readonly #values: ValueStore;
-  /** An entry of several blocks is collected over several turns, so only one is at a time. */
+  /** A long entry is examined over several turns, so only one is at a time. */
   readonly #longEntries = new Semaphore(1);
 
   constructor(history: History, values: ValueStore) {
@@ -99,7 +109,7 @@ export class ChangeReader {
         ...query,
         range,
       });
-      return andThen(this.#load(selected, false), (changes) => changes && { changes, ...rest });
+      return andThen(this.load(selected, false), (changes) => changes && { changes, ...rest });
     });
   }
 
@@ -110,7 +120,7 @@ export class ChangeReader {
   ): MaybePromise<LogEntryChangesBatch | null> {
     const load = (selected: Selected | null) =>
       selected && andThen(
-        this.#load(selected.changes, query.wantsPrevious ?? false),
+        this.load(selected.changes, query.wantsPrevious ?? false),
         (changes) => changes && { ...selected, changes },
       );
     return andThen(this.#nextBlock(endOf(revision), query.range), (found) => {
@@ -158,30 +168,94 @@ export class ChangeReader {
     return found && { ...found, start };
   }
 
-  async #selectLongEntry(entry: Revision, query: LogEntryChangesQuery): Promise<Selected | null> {
-    const changes: StoredChange[] = [];
-    let [examined, bytes] = [0, 0];
+  /** The changes of an entry in the range, a block at a time. The last is null if they are gone. */
+  async *#blocksOf(
+    entry: Revision,
+    range: KeyRange,
+  ): AsyncGenerator<{ changes: StoredChange[]; examined: number } | null, void> {
     for (let after: Cursor = { revision: entry - 1, position: Infinity };;) {
-      const found = await this.#nextBlock(after, query.range);
-      if (found === null) return null;
+      const found = await this.#nextBlock(after, range);
+      if (found === null) return yield null;
       const { block, end } = found;
-      let at = block.firstAfter(after);
-      for (; at < block.length && block.revision(at) === entry; at++, examined++) {
-        if (!block.isIn(at, query.range)) continue;
-        const change = block.change(at);
-        changes.push(change);
-        bytes += memoryOf(change, query);
+      const [changes, first] = [[] as StoredChange[], block.firstAfter(after)];
+      let at = first;
+      for (; at < block.length && block.revision(at) === entry; at++) {
+        if (block.isIn(at, range)) changes.push(block.change(at));
       }
-      if (isTooLong(changes.length, bytes)) return tooLong(entry, examined);
-      if (end === null || end.revision > entry || end.position === Infinity) {
-        return { changes: netChanges(changes), upTo: entry, examined, bytes };
-      }
+      yield { changes, examined: at - first };
+      if (end === null || end.revision > entry || end.position === Infinity) return;
       after = end;
     }
   }
 
+  async #selectLongEntry(entry: Revision, query: LogEntryChangesQuery): Promise<Selected | null> {
+    const first: StoredChange[] = [];
+    // A key that changes twice was put at least once, and one command has few puts.
+    const lastOfPut = new Map<string, StoredChange>();
+    let [count, puts, examined, bytes] = [0, 0, 0, 0];
+    for await (const block of this.#blocksOf(entry, query.range)) {
+      if (block === null) return null;
+      for (const change of block.changes) {
+        bytes += memoryOf(change, query);
+        if (count++ === 0 || bytes <= limits.watchBytesPerTurnMax) first.push(change);
+        if (change.item !== null) puts++;
+        if (puts === 0) continue;
+        const name = latin1Text(change.key);
+        if (change.item !== null || lastOfPut.has(name)) lastOfPut.set(name, withOwnKey(change));
+      }
+      examined += block.examined;
+      if (isTooLong(count, bytes)) return tooLong(entry, examined);
+      await query.pause?.();
+    }
+    if (first.length === count) return { changes: netChanges(first), upTo: entry, examined, bytes };
+    const once = new Set(lastOfPut.keys());
+    if (lastOfPut.size > 0 && lastOfPut.size < count) {
+      const seen = new Set<string>();
+      for await (const block of this.#blocksOf(entry, query.range)) {
+        if (block === null) return null;
+        for (const name of block.changes.map(({ key }) => latin1Text(key))) {
+          if (seen.has(name)) once.delete(name);
+          else if (once.has(name)) seen.add(name);
+        }
+        await query.pause?.();
+      }
+    }
+    // Every watch that sends the entry keeps this map, so it has only the keys that change again.
+    for (const name of once) lastOfPut.delete(name);
+    const long = { pages: () => this.#pagesOf(entry, query, lastOfPut) };
+    bytes = lastOfPut.keys().reduce((sum, key) => sum + READ_CHANGE_BYTES + 2 * key.length, 0);
+    return { changes: [], long, upTo: entry, examined, bytes };
+  }
+
+  /** Like `netChanges`, but a page at a time. */
+  async *#pagesOf(
+    entry: Revision,
+    query: LogEntryChangesQuery,
+    lastOfPut: ReadonlyMap<string, StoredChange>,
+  ): ReturnType<LongEntry["pages"]> {
+    const returned = new Set<StoredChange>();
+    for await (const block of this.#blocksOf(entry, query.range)) {
+      if (block === null) return yield null;
+      let [page, bytes] = [[] as StoredChange[], 0];
+      for (let change of block.changes) {
+        const last = lastOfPut.size > 0 ? lastOfPut.get(latin1Text(change.key)) : undefined;
+        if (last !== undefined) {
+          if (returned.has(last)) continue;
+          returned.add(last);
+          change = { ...last, previous: change.previous };
+          if (change.item === null && change.previous === null) continue;
+        }
+        page.push(change);
+        if ((bytes += memoryOf(change, query)) < limits.watchBytesPerTurnMax) continue;
+        yield page;
+        [page, bytes] = [[], 0];
+      }
+      if (page.length > 0) yield page;
+    }
+  }
+
   /** Reads the values of `selected`. Null if one of them is lost. */
-  #load(selected: readonly StoredChange[], wantsPrevious: boolean): MaybePromise<Change[] | null> {
+  load(selected: readonly StoredChange[], wantsPrevious: boolean): MaybePromise<Change[] | null> {
     const wanted: StoredItem[] = [];
     for (const { item, previous } of selected) {
       if (item !== null) wanted.push(item);
@@ -232,7 +306,7 @@ function selectChanges(
   return { selected, upTo: { revision, position }, ...isShort && at < end && { isFull: true } };
 }
 
-/** Selects whole entries. If the first one goes on in the next block, it returns its revision. */
+/** Selects whole entries. If the first is long or goes on in the next block, returns its revision. */
 function selectEntries(
   { block, end }: FoundBlock,
   revision: Revision,
@@ -256,9 +330,8 @@ function selectEntries(
       bytes += memoryOf(change, query);
       if (query.isShort && bytes > query.bytesMax) return { ...before, isFull: true };
     }
-    if (isTooLong(found.length, bytes - before.bytes)) {
-      return changes.length > 0 ? before : tooLong(entry, at - first);
-    }
+    const isLong = found.length > 1 && bytes - before.bytes > limits.watchBytesPerTurnMax;
+    if (isLong || isTooLong(found.length, 0)) return changes.length > 0 ? before : entry;
     changes.push(...netChanges(found));
   }
   const upTo = at < block.length ? query.upTo : Math.min(query.upTo, end?.revision ?? Infinity);
@@ -268,6 +341,12 @@ function selectEntries(
 function memoryOf({ key, item, previous }: StoredChange, query: LogEntryChangesQuery): number {
   const previousBytes = query.wantsPrevious && previous ? key.length + previous.length : 0;
   return READ_CHANGE_BYTES + key.length + (item?.length ?? 0) + previousBytes;
+}
+
+/** A key is a view of its block, which would stay in memory with it. */
+function withOwnKey(change: StoredChange): StoredChange {
+  const key = change.key.slice();
+  return { ...change, key, item: change.item && { ...change.item, key }, previous: null };
 }
 
 function isTooLong(count: number, bytes: number): boolean {

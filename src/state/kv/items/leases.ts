@@ -13,6 +13,7 @@ import {
   type Hash,
   invariant,
   limits,
+  MEMORY_COSTS,
   NO_ACCOUNT,
   Pool,
 } from "../../../base/mod.ts";
@@ -35,9 +36,6 @@ const FIRST_CHOSEN_ID = 1n << 62n;
 
 /** Expiry times are padded to this many hexadecimal digits, so that they sort as text. */
 const TIME_DIGITS = 14;
-
-/** The heap memory that one lease takes. */
-const MEMORY_BYTES = 400;
 
 export const LEASE_BYTES = 24;
 
@@ -65,7 +63,7 @@ export class Leases {
   }
 
   get sizeBytes(): number {
-    return this.size * MEMORY_BYTES;
+    return this.size * MEMORY_COSTS.lease;
   }
 
   get(id: LeaseId): Lease | undefined {

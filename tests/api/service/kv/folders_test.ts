@@ -136,7 +136,7 @@ Deno.test("Service.list() with a delimiter takes its turn as a long read", async
   const { clock, service, put } = setUp();
   put(["a/1", "a/2"].map(utf8));
   put([utf8("b")], new Uint8Array(limits.longReadBytes));
-  service.scheduler.hasUnsentBacklog = () => true;
+  service.scheduler.answers.add("unread", 2 * limits.unsentBytesMax);
   void service.list(nobody, { ...TOP, limit: 2 }, STALE);
   await clock.advance(10);
   assert.equal(service.scheduler.waiting, 1);

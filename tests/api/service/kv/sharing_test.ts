@@ -170,7 +170,7 @@ Deno.test("a short page of a long range does not wait for its caller's unsent an
   for (let count = 0; count < 20; count++) {
     valueOf(await service.put(SOLO, item(`${SOLO.prefix}${count}`)));
   }
-  service.scheduler.hasUnsentBacklog = () => true;
+  service.scheduler.answers.add("unread", 2 * limits.unsentBytesMax);
   const request = { prefix: utf8(SOLO.prefix), reverse: false, limit: 2, values: true };
   const page = valueOf(await service.list(SOLO, request, { consistency: "stale" }));
   assert.equal(page.items.length, 2);
@@ -184,7 +184,7 @@ Deno.test("a long delete whose turn comes after its timeout is refused, and dele
   for (let count = 0; count < 20; count++) {
     valueOf(await service.put(SOLO, item(`${SOLO.prefix}${count}`)));
   }
-  service.scheduler.hasUnsentBacklog = () => true;
+  service.scheduler.answers.add("unread", 2 * limits.unsentBytesMax);
   for (let left = 20; left > 0; left--) void service.turnsOf(SOLO).beginLongRead();
   const steps = [{ kind: "deleteRange", prefix: utf8(SOLO.prefix) }] as const;
   const deleting = service.transact(SOLO, { checks: [], steps, elseSteps: [] }, {
@@ -192,7 +192,7 @@ Deno.test("a long delete whose turn comes after its timeout is refused, and dele
   });
   await clock.advance(500);
   const answer = await deleting;
-  service.scheduler.hasUnsentBacklog = () => false;
+  service.scheduler.answers.add("unread", -2 * limits.unsentBytesMax);
   await clock.advance(5_000);
   assert.deepEqual([codeOf(answer), replica.state.size], ["overloaded", 20]);
   assert.equal(answer.ok || answer.error.effect, "none");

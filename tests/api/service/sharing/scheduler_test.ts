@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
-import { limits } from "../../../../src/base/mod.ts";
+import { limits, MEMORY_COSTS } from "../../../../src/base/mod.ts";
 import { Scheduler } from "../../../../src/api/service/sharing/scheduler.ts";
 import { Waiter } from "../../../../src/api/service/watch/waker.ts";
 import { VirtualClock } from "../../../support/virtual_clock.ts";
 
 class World {
   readonly clock = new VirtualClock();
-  readonly scheduler = new Scheduler(this.clock);
+  readonly scheduler = new Scheduler(this.clock, limits.unsentBytesMax);
 
   /** Starts requests, and returns their states, which are kept up to date. */
   start(account: string, count = 1, waitMsMax = Infinity): string[] {
@@ -94,7 +94,7 @@ Deno.test("Scheduler does not slow down callers that are equally busy", async ()
 
 Deno.test("Scheduler starts short requests of a throttled caller whose long reads wait", async () => {
   const world = new World();
-  world.scheduler.hasUnsentBacklog = () => true;
+  world.scheduler.answers.add("lists", limits.unsentBytesMax);
   await besideModest(world, 10);
   for (let at = 0; at < 20; at++) {
     assert.deepEqual(world.start("lists"), ["runs"]);
@@ -165,7 +165,7 @@ Deno.test("Scheduler serves every queue of an account while one of them never em
 
 Deno.test("Scheduler holds the long reads of a caller back until its answers are sent", async () => {
   const world = new World();
-  world.scheduler.hasUnsentBacklog = (account) => account === "greedy";
+  world.scheduler.answers.add("greedy", limits.unsentBytesMax);
   const begun = { greedy: 0, modest: 0 };
   for (const account of ["greedy", "modest"] as const) {
     const { beginLongRead } = world.scheduler.turnsOf(account);
@@ -173,14 +173,41 @@ Deno.test("Scheduler holds the long reads of a caller back until its answers are
   }
   await world.clock.settle();
   assert.deepEqual(begun, { greedy: 0, modest: 5 });
-  world.scheduler.hasUnsentBacklog = () => false;
+  world.scheduler.answers.add("greedy", -limits.unsentBytesMax);
   await world.clock.until(() => begun.greedy === 5);
   await world.assertIdle();
 });
 
+Deno.test("Scheduler lets a long read through now and then, however long answers stay", async () => {
+  const world = new World();
+  world.scheduler.answers.add("ann", 2 * limits.unsentBytesMax);
+  let begun = 0;
+  for (const _ of [1, 2, 3]) {
+    void world.scheduler.turnsOf("ann").beginLongRead().then(() => begun++);
+  }
+  await world.clock.advance(5 * limits.unsentStallMs);
+  assert.equal(begun, 2);
+});
+
+Deno.test("Scheduler builds only as many long answers at once as fit into their share", async () => {
+  const clock = new VirtualClock();
+  const scheduler = new Scheduler(clock, 2 * MEMORY_COSTS.longRead);
+  let [building, most, built] = [0, 0, 0];
+  for (let at = 0; at < 30; at++) {
+    const turns = scheduler.turnsOf(`caller ${at % 10}`);
+    void turns.beginLongRead().then(async () => {
+      most = Math.max(most, ++building);
+      for (let part = 0; part < 50; part++) await turns.pause();
+      [building, built] = [building - 1, built + 1];
+    });
+  }
+  await clock.until(() => built === 30);
+  assert.equal(most, 4);
+});
+
 Deno.test("Scheduler forgets ended watches that wait behind unsent answers", async () => {
   const world = new World();
-  world.scheduler.hasUnsentBacklog = () => true;
+  world.scheduler.answers.add("ann", limits.unsentBytesMax);
   const turns = world.scheduler.turnsOf("ann");
   const waiter = new Waiter({ turns, clock: world.clock });
   const resumed: string[] = [];

@@ -20,6 +20,6 @@ Deno.test("storedBytesOf() counts the whole value of which a command compares on
   };
   assert.ok(bytesOf(utf8("k1")) >= VALUE_BYTES);
   assert.ok(bytesOf({ start: utf8("k3"), end: utf8("k6") }) >= 3 * VALUE_BYTES);
-  assert.equal(bytesOf({ start: utf8("k"), end: null }), limits.callerWriteBytesMax);
+  assert.equal(bytesOf({ start: utf8("k"), end: null }), limits.writeBytesMax / 2);
   assert.equal(bytesOf(utf8("missing")), 0);
 });

@@ -6,8 +6,8 @@ import { VirtualClock } from "../../../support/virtual_clock.ts";
 
 class World {
   readonly clock = new VirtualClock();
-  readonly scheduler = new Scheduler(this.clock);
-  readonly queue = new WriteQueue(this.clock, this.scheduler);
+  readonly scheduler = new Scheduler(this.clock, limits.unsentBytesMax);
+  readonly queue = new WriteQueue(this.clock, this.scheduler, limits.writeBytesMax);
   /** The writes that have waited, in the order in which that ended. */
   readonly settled: string[] = [];
 
@@ -31,7 +31,7 @@ class World {
 
 Deno.test("WriteQueue takes a lone caller's writes up to its limit, and further ones in order", async () => {
   const world = new World();
-  const max = limits.callerWriteBytesMax;
+  const max = limits.writeBytesMax / 2;
   assert.deepEqual([max - 1, 1, max, 2].map((bytes) => world.enter("ann", bytes)), [
     true,
     true,
@@ -68,7 +68,7 @@ Deno.test("WriteQueue gives room in a full pool to the caller that has the least
 
 Deno.test("WriteQueue refuses a write at its deadline, without effect", async () => {
   const world = new World();
-  const max = limits.callerWriteBytesMax;
+  const max = limits.writeBytesMax / 2;
   world.enter("ann", max);
   world.enter("ann", 1, 100);
   world.enter("ann", 2);
@@ -85,7 +85,7 @@ Deno.test("WriteQueue refuses a write at its deadline, without effect", async ()
 
 Deno.test("WriteQueue starts a write that has little time left only after newer ones", async () => {
   const world = new World();
-  const max = limits.callerWriteBytesMax;
+  const max = limits.writeBytesMax / 2;
   world.enter("ann", max);
   world.enter("ann", max + 1, 100);
   await world.clock.advance(80);

@@ -7,7 +7,7 @@ const PRELUDE = `
 import { backgroundDisk } from "${
   import.meta.resolve("../../../../src/server/platform/disk/background_disk.ts")
 }";
-import { returnMemory } from "${
+import { prepareTrim, returnMemory } from "${
   import.meta.resolve("../../../../src/server/platform/workarounds/memory.ts")
 }";
 import { until } from "${import.meta.resolve("../../../support/wait.ts")}";
@@ -30,7 +30,8 @@ const PROGRAMS = {
     const [file, chunks] = [await disk.open(path, "read"), []];
     for (let at = 0; at < ${FILE_MIB}; at++) chunks.push(await file.readAt(at * MIB, MIB));
     for (const { buffer } of chunks) buffer.transfer(0);
-    returnMemory({ spareFiles: (count) => count });
+    prepareTrim();
+    returnMemory();
     await until("the memory has returned", () => usedMib() < limitMib);`,
 };
 

@@ -13,7 +13,7 @@ const WORKAROUNDS = {
   socketsStarve: "event_loop.ts",
   handshakeCannotBeClosed: "probeTls() in start_tls.ts",
   peerCertificateIsPrivate: "peerCertificateOf() in start_tls.ts",
-  freedMemoryIsKept: "the worker of returnMemory() in memory.ts",
+  freedMemoryIsKept: "prepareTrim() in memory.ts",
   readsGetNewBuffers: "freeReadBuffer() in memory.ts",
   closedSocketsAreKept: "countClosedSocketForGc() in memory.ts",
   clientCasAreSent: "server_chain.ts",

@@ -186,6 +186,16 @@ Deno.test("ChangeReader.entriesSince() reports an entry with too many changes in
   }
 });
 
+Deno.test("a long entry keeps only the keys in memory that it changes twice", async () => {
+  const state = new KvState(hash);
+  apply(state, [put("gone")]);
+  const puts = Array.from({ length: 1_000 }, (_, at) => put(`${at}`));
+  apply(state, [{ kind: "delete", key: utf8("gone") }, ...puts, put("7")]);
+  const batch = await state.changes.entriesSince(1, { ...UNBOUNDED, range: ALL, upTo: 2 });
+  assert.ok(batch?.long !== undefined && batch.bytes < 1_000, `${batch?.bytes} bytes`);
+  assert.equal((await Array.fromAsync(batch.long.pages())).flat().length, 1_001);
+});
+
 Deno.test("a block of the history takes hardly more memory than its size", () => {
   const state = new KvState(hash);
   while (state.history.blocks.length < 2) apply(state, [put("a")]);

@@ -83,7 +83,12 @@ for (const historyBytes of [2_000, 1_000_000]) {
 
 Deno.test("ChangeReader.entriesSince() gives one change for each key and entry, and whole entries", () =>
   withLimits(
-    { historyBytes: 5_000, historyBlockBytes: 100, historyIndexFanout: 2 },
+    {
+      historyBytes: 5_000,
+      historyBlockBytes: 100,
+      historyIndexFanout: 2,
+      watchBytesPerTurnMax: 900,
+    },
     () =>
       forTwins(30, async (twins) => {
         const { actions, model, random, state: { history, changes } } = twins.raise();
@@ -103,7 +108,11 @@ Deno.test("ChangeReader.entriesSince() gives one change for each key and entry, 
           if (batch === null) continue;
           assert.ok(batch.upTo <= query.upTo && (batch.upTo > after || after === query.upTo));
           const wanted = model.events(query.range, after, batch.upTo);
-          assert.deepEqual(byKey(batch.changes.map(eventOf)), wanted);
+          const found = [...batch.changes];
+          for await (const page of batch.long?.pages() ?? []) {
+            found.push(...(await changes.load(page!, true))!);
+          }
+          assert.deepEqual(byKey(found.map(eventOf)), wanted);
         }
       }),
   ));
