@@ -208,10 +208,12 @@ export class KevaClient extends Administration {
     const { body, contentType: usualType } = bodyOf(value);
     const contentType = options.contentType ?? usualType;
     const { ttlMs } = options;
+    const namesType = options.contentType !== undefined ||
+      (usualType === JSON_TYPE && typeof value === "object");
     const answer = await this.#write("PUT", key, {
       headers: {
         "content-type": contentType,
-        "keva-keep-type": String(options.contentType === undefined && usualType !== JSON_TYPE),
+        "keva-keep-type": String(!namesType),
         ...expiry(options),
         ...conditions(options),
       },

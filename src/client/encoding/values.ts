@@ -122,8 +122,7 @@ export function bodyOf(value: unknown): { body: Uint8Array; contentType: string 
   }
   // The step `sum` gives a bigint, whose digits say the same.
   const text = typeof value === "bigint" ? String(value) : jsonText(value);
-  // As on the command line, 8080 or true may be meant for a setting that is a string.
-  return { body: bytesOf(text), contentType: typeof value === "object" ? JSON_TYPE : TEXT_TYPE };
+  return { body: bytesOf(text), contentType: JSON_TYPE };
 }
 
 export function invalidValue(message: string, next: string, cause?: unknown): KevaError {

@@ -162,9 +162,13 @@ async function checkNoFolder(
 /** A name that neither the keys nor the history has is wrong or too old, and must not look reverted. */
 async function checkKnown(shown: Shown): Promise<void> {
   const { client, target: { key, prefix }, preview, span, revision } = shown;
-  if (preview.all > 0 || preview.isPartlyDone || span.job !== undefined || prefix?.length === 0) {
-    return;
+  if (preview.all > 0 || preview.isPartlyDone) return;
+  if (span.job !== undefined) {
+    throw new CommandError(
+      `the job ${span.job} has changed none of these keys after revision ${revision}; check its ID`,
+    );
   }
+  if (prefix?.length === 0) return;
   const present = key
     ? await client.get(key)
     : (await client.list({ prefix, limit: 1 }).next()).value;

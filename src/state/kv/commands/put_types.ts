@@ -1,7 +1,13 @@
 /** Gives a put that names no content type that of its key. */
 
 import { ok, type Result } from "../../../base/mod.ts";
-import { fittingType, keptType, type StrictKind, syntaxOf } from "../../../model/mod.ts";
+import {
+  fittingType,
+  isJsonType,
+  keptType,
+  type StrictKind,
+  syntaxOf,
+} from "../../../model/mod.ts";
 import type { Command, Mutation, Put, Step } from "../types.ts";
 
 /** Fails with the kind of value that the key needs. `load` gives the start of a typed value. */
@@ -12,9 +18,11 @@ export function withKeptType<Former extends { readonly contentType: string }>(
 ): Result<Put, StrictKind> {
   if (!former) return ok(put);
   const { contentType } = former;
+  // JSON as the default would turn a string into a number, so it is only for a new key.
+  const next = isJsonType(put.contentType) ? { ...put, contentType: "text/plain" } : put;
   const type = put.keepsType === "always" && syntaxOf(contentType)
-    ? keptType({ value: load(former), contentType }, put)
-    : ok(fittingType(contentType, put));
+    ? keptType({ value: load(former), contentType }, next)
+    : ok(fittingType(contentType, next));
   if (!type.ok) return type;
   return ok(type.value === put.contentType ? put : { ...put, contentType: type.value });
 }

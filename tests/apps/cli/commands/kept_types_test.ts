@@ -266,6 +266,8 @@ test("a number given to put leaves a string a string, and an empty value is no n
   const items = await Promise.all(["port", "none"].map((key) => t.client.get(key)));
   assert.deepEqual(items.map((item) => item && jsonOfStored(item)), [undefined, undefined]);
   assert.deepEqual(items.map((item) => item?.text()), ["9090", ""]);
+  await t.client.put("new", false as never);
+  assert.equal((await t.client.get("new"))?.contentType, "application/json");
 });
 
 test("an update that changes nothing respells nothing", async (t) => {

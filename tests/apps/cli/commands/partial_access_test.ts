@@ -110,6 +110,10 @@ test(
     const id = /"job": ?"(\w+)"/.exec(await admin("history app/secret --json"))?.[1];
     const line = `revert app/ --to 1h --job ${id} --dry-run`;
     assert.equal((await job(line)).exit, 0);
+    assert.match(
+      (await job(line.replace(`${id}`, "0a0a0a0a"))).stderr,
+      /has changed none of these/,
+    );
     await admin("policy remove p,job,app/,write");
     const { exit, stdout, stderr } = await job(line);
     assert.deepEqual([exit, stdout.includes("app/secret")], [1, true]);
