@@ -264,7 +264,10 @@ export class KevaNode {
     const closeAt = clock.now() + DRAIN_TIMEOUT_MS;
     const dismissClients = async () => await api.http?.drain(Math.max(closeAt - clock.now(), 0));
     await Promise.all([
-      node.stop(STOP_TIMEOUT_MS, dismissClients).finally(dismissClients),
+      node.stop(STOP_TIMEOUT_MS, dismissClients).finally(() => {
+        api.http?.noteStop();
+        return dismissClients();
+      }),
       api.clusterTls?.stop(),
     ]);
     api.service.scheduler.stop();

@@ -73,4 +73,6 @@ export type ServerContext = {
    * True during a shutdown or while the node is out of service: responses close their connection.
    */
   draining: boolean;
+  /** The node has stopped, and only its connections are left. */
+  hasStopped?: boolean;
 };

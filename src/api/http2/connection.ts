@@ -325,7 +325,12 @@ export class Http2Connection implements StreamConnectionContext {
     const routed = router.route(request);
     const from = (request.error === null && routed.identify?.()) ||
       unknownSender(this.#place.anonymous);
-    if (this.#phase === "finishing" || !this.#hasPlace(from.account)) {
+    // A client may have connected just before the port closed. gRPC repeats a refused stream on
+    // another node, but not a call that gets an error.
+    const isTooLate = this.context.hasStopped === true &&
+      request.header("content-type")?.startsWith("application/grpc");
+    if (isTooLate) this.#announceEnd();
+    if (isTooLate || this.#phase === "finishing" || !this.#hasPlace(from.account)) {
       this.#countControlFrame();
       if (isFromGoClient(request)) return this.sender.head(id, ETCD_GO_CLIENT_RETRY_RESPONSE, true);
       return void this.sender.frames.reset(id, Code.refusedStream);

@@ -65,6 +65,8 @@ export type HttpServer = {
    * after their last response. After `timeoutMs` it closes them all. Resolves when none is left.
    */
   drain(timeoutMs: number): Promise<void>;
+  /** Tells a server that drains that its node serves nothing any more. */
+  noteStop(): void;
   /** Closes all connections immediately. */
   close(): void;
 };
@@ -78,7 +80,7 @@ type ConnectionOptions = Omit<HttpOptions, "service" | "limits"> & {
   readonly credentials?: CredentialStatus;
 };
 
-type ConnectionServer = Pick<HttpServer, "address" | "pools" | "drain" | "close"> & {
+type ConnectionServer = Pick<HttpServer, "address" | "pools" | "drain" | "noteStop" | "close"> & {
   /** Sets whether the running node is out of service for clients. Do not call it after `drain`. */
   setOutage(isOut: boolean): void;
   /** Resolves when `drain` has stopped listening. */
@@ -153,6 +155,7 @@ export async function serveHttp(options: HttpOptions): Promise<HttpServer> {
     counters,
     pools: server.pools,
     drain,
+    noteStop: server.noteStop,
     close: () => {
       unfollow();
       server.close();
@@ -234,6 +237,7 @@ export async function serveConnections(options: ConnectionOptions): Promise<Conn
       context.draining = isOut;
       if (isOut) connections.endStreams();
     },
+    noteStop: () => void (context.hasStopped = true),
     async drain(timeoutMs: number): Promise<void> {
       const deadline = clock.after(timeoutMs, close);
       await (shutdown ??= shutDown(Math.min(DRAIN_GRACE_MS, timeoutMs)));

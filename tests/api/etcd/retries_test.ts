@@ -251,6 +251,16 @@ for (
   });
 }
 
+etcdTest("a call that reaches a stopped node is refused, so that gRPC repeats it", {}, async (
+  etcd,
+  harness,
+) => {
+  harness.server.noteStop();
+  const put = etcd.open("KV/Put").send(KEY).endRequest();
+  await etcd.http2.wait(100);
+  assert.deepEqual([put.answer.reset, harness.replica.state.size], [Code.refusedStream, 0]);
+});
+
 etcdTest(
   "a node that stops waits for a write that was sent before its GOAWAY arrived",
   {},
