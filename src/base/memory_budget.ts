@@ -50,25 +50,33 @@ const KEY_COPIES = 2 * (1 + 1 / 4 + 2 / 8);
  * reached the ceiling in `limits.ts`. It is at least as large as `values` of the largest size.
  */
 type Share = {
-  readonly holds: string;
   readonly leastMib: number;
   readonly growth: number;
   readonly values?: number;
 };
 
 export const MEMORY_SHARES = {
-  system: { holds: "the program's code, and the kernel's tables", leastMib: 32, growth: 0.005 },
-  runtime: { holds: "the runtime, and the newest history", leastMib: 82, growth: 0 },
-  garbage: { holds: "garbage", leastMib: 24, growth: 0.03 },
-  connections: { holds: "connections", leastMib: 16, growth: 0.08 },
-  handshakes: { holds: "unfinished TLS handshakes", leastMib: 2, growth: 0.005 },
-  streams: { holds: "HTTP/2 streams", leastMib: 4, growth: 0.02 },
-  watches: { holds: "watches", leastMib: 4, growth: 0.03 },
-  bodies: { holds: "request bodies", leastMib: 32, growth: 0.05, values: 8 },
-  answers: { holds: "unread answers", leastMib: 12, growth: 0.03, values: 8 },
-  log: { holds: "writes on their way to all disks", leastMib: 16, growth: 0.03, values: 10 },
-  cache: { holds: "cached values", leastMib: 4, growth: 0.02 },
-  state: { holds: "keys, leases and idempotency keys, twice", leastMib: 28, growth: 0 },
+  /** The program's code, and the kernel's tables. */
+  system: { leastMib: 32, growth: 0.005 },
+  /** The runtime, and the newest history. */
+  runtime: { leastMib: 82, growth: 0 },
+  garbage: { leastMib: 24, growth: 0.03 },
+  connections: { leastMib: 16, growth: 0.08 },
+  /** Unfinished TLS handshakes. */
+  handshakes: { leastMib: 2, growth: 0.005 },
+  /** HTTP/2 streams. */
+  streams: { leastMib: 4, growth: 0.02 },
+  watches: { leastMib: 4, growth: 0.03 },
+  /** Request bodies. */
+  bodies: { leastMib: 32, growth: 0.05, values: 8 },
+  /** Unread answers. */
+  answers: { leastMib: 12, growth: 0.03, values: 8 },
+  /** Writes on their way to all disks. */
+  log: { leastMib: 16, growth: 0.03, values: 10 },
+  /** Cached values. */
+  cache: { leastMib: 4, growth: 0.02 },
+  /** Keys, leases and idempotency keys, twice. */
+  state: { leastMib: 28, growth: 0 },
 } as const satisfies Record<string, Share>;
 
 export type ShareName = keyof typeof MEMORY_SHARES;
