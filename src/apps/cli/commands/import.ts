@@ -348,10 +348,9 @@ function checkStorable(
   const exceeded = exceededQuota(changes, quotas);
   if (exceeded === undefined) return;
   const part = exceeded.prefix.length > prefix.length ? ` of ${printedKey(exceeded.prefix)}` : "";
+  const quota = exceeded.isOfKeys ? "the quota for keys" : `the quota${part}`;
   throw new CommandError(
-    `the result exceeds the quota${exceeded.isOfKeys ? " for keys" : part} by ${
-      bytesText(exceeded.lackingBytes)
-    }; ` +
+    `the result exceeds ${quota} by ${bytesText(exceeded.lackingBytes)}; ` +
       "delete items or raise the quota\nnothing was stored",
   );
 }
