@@ -94,7 +94,7 @@ export class HeldRevert {
   }
 
   async write(client: RevertCalls, options: Options): Promise<RevertAnswer> {
-    if (this.needsParts) await this.#checkAllParts(client, options);
+    if (this.needsParts) await this.check(client, options);
     // With the shrinking keys first, no part exceeds a quota into which the result fits.
     this.#writes.sort((a, b) => Math.sign(a.growth?.bytes ?? 0) - Math.sign(b.growth?.bytes ?? 0));
     const done = { reverted: 0, kept: 0, skipped: 0, revisions: [] as number[] };
@@ -131,8 +131,8 @@ export class HeldRevert {
     return done;
   }
 
-  /** The node would refuse only a later part, and leave the keys half reverted. */
-  async #checkAllParts(client: RevertCalls, { prefix, signal, timeoutMs }: Options): Promise<void> {
+  /** Throws what the node would. That would refuse only a later part, and leave keys half reverted. */
+  async check(client: RevertCalls, { prefix, signal, timeoutMs }: Options): Promise<void> {
     const call = { ...signal && { signal }, ...timeoutMs && { timeoutMs } };
     const { write } = await client.permissions(call);
     const denied = this.#writes.find(({ key }) => !coversKey(write, key));

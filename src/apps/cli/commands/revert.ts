@@ -125,6 +125,5 @@ export function revertCommand(context: Context) {
           ? revertFromHistory(how, { to: to ?? 0, from, job })
           : revertFromBackup(how, { backup, clusterId, ageIdentity, since: to, until: from }));
       });
-      if (dryRun && job === undefined) checkWritable(plan.permissions, selection);
     });
 }

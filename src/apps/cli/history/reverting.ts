@@ -20,8 +20,8 @@ import { appOf } from "../io/app.ts";
 import {
   type BackupComparison,
   checkUndoFits,
+  checkWritable,
   compareWithBackup,
-  denialOf,
   type UndoPlan,
   undoScopeOf,
 } from "../../revert/mod.ts";
@@ -67,7 +67,7 @@ export async function revertFromHistory(
   how: Reverting,
   { to, from, job }: { to: Moment; from: Moment | undefined; job: string | undefined },
 ): Promise<void> {
-  const { client, target, conflicts, held, dryRun } = how;
+  const { client, target, conflicts, held } = how;
   // The node may have the item of a single key at a revision from before its history.
   const since = target.key && typeof to === "number" ? to : await client.revision({ at: to });
   const { flags: _, ...keys } = target;
@@ -79,21 +79,14 @@ export async function revertFromHistory(
     ...job && { job },
   };
   const preview = newPreview(how);
-  // The keys of a job are known only now. In a real run, the node checks them.
-  let denial: KevaError | undefined;
   for await (const one of differences(how, span)) {
-    if (await preview.add(one)) {
-      if (dryRun) denial ??= denialOf(how.plan.permissions, "write", { key: one.key });
-      else await held.add(one);
-    }
+    if (await preview.add(one)) await held.add(one);
     if (preview.conflict !== undefined) break;
   }
   const shown = { ...how, preview, span, revision: since };
   await checkNoFolder(shown, { since, until: span.until });
   await checkKnown(shown);
-  const isToWrite = hasWork(shown);
-  if (job !== undefined && denial !== undefined) throw denial;
-  if (!isToWrite) return;
+  if (!await hasWork(shown)) return;
   if (preview.count > limits.revertKeysMax) return await writeHeld(shown);
   await ask(shown, { inParts: false });
   // Only the node knows whether long values fit into one transaction.
@@ -113,10 +106,10 @@ export async function revertFromBackup(
   how: Reverting,
   source: Pick<BackupComparison, "backup" | "clusterId" | "ageIdentity" | "since" | "until">,
 ): Promise<void> {
-  const { context, client, target, conflicts, held, dryRun } = how;
+  const { context, client, target, conflicts, held } = how;
   const preview = newPreview(how);
   const visit = async (one: Difference) => {
-    if (await preview.add(one) && !dryRun) await held.add(one);
+    if (await preview.add(one)) await held.add(one);
   };
   const { origin } = await client.endpoints();
   const { since, until, isPlace } = await runInterruptibly(
@@ -135,7 +128,7 @@ export async function revertFromBackup(
   const shown = { ...how, preview, span, revision: since };
   await checkNoFolder(shown);
   await checkKnown(shown);
-  if (hasWork(shown)) await writeHeld(shown);
+  if (await hasWork(shown)) await writeHeld(shown);
 }
 
 /**
@@ -216,12 +209,14 @@ function checkConflict(shown: Shown): void {
 }
 
 /** Ends the preview, and returns whether anything is to be written. */
-function hasWork(shown: Shown): boolean {
-  const { context, preview, target, span, plan, revision, dryRun } = shown;
+async function hasWork(shown: Shown): Promise<boolean> {
+  const { context, client, held, preview, target, span, plan, revision, dryRun } = shown;
   const { count, all, skipped, isPartlyDone, cost } = preview;
   checkConflict(shown);
   preview.end();
+  if (dryRun && span.job === undefined) checkWritable(plan.permissions, target);
   if (count > 0) {
+    if (dryRun) await held.check(client, { prefix: target.prefix ?? target.key });
     checkUndoFits(appOf(context), plan, cost.historyBytes);
     const what = span.until === undefined ? "this, and undo later changes too" : "exactly this";
     if (dryRun) context.stderr.write(`to do ${what}: ${revertCommandText(target, span)}\n`);

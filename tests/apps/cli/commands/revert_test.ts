@@ -584,6 +584,15 @@ Deno.test("a revert in parts does not begin if its result exceeds a quota", () =
       assert.equal(await countOf(client), 0);
     })));
 
+Deno.test("the dry run of a revert fails if its result exceeds a quota", () =>
+  withKeva(async (keva, client) => {
+    const undo = await deleteMany(keva, client);
+    await client.setQuota("app/", 1_000);
+    const { exit, stderr } = await keva(`${undo} --dry-run`);
+    assert.equal(exit, 1);
+    assert.match(stderr, /^keva: the result exceeds a quota/);
+  }));
+
 Deno.test("a revert in parts completes if its result fits the quota", () =>
   withLimits({ revertKeysMax: 2 }, () =>
     withKeva(async (keva, client) => {
