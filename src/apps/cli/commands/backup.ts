@@ -38,7 +38,7 @@ import {
 import { verifyCommand } from "./backup_verify.ts";
 import { connect } from "../connect/connect.ts";
 import { ProgressCounter } from "../io/counter.ts";
-import { itemCountText } from "../../common/mod.ts";
+import { forbidden, itemCountText } from "../../common/mod.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { type ExportedItem, formatItem } from "../../formats/mod.ts";
 import { keyBase64Option, keyHexOption, parsePrefix } from "../io/key_argument.ts";
@@ -167,7 +167,11 @@ function printCommand(context: BackupContext) {
 
 /** All members count, because the one that answers may be behind, or of an older version. */
 async function recipientsOf(keva: KevaClient, signal: AbortSignal): Promise<Recipients> {
-  const all = (await keva.status({ signal })).members.flatMap(({ status }) => status ?? []);
+  const { members } = await keva.status({ signal }).catch((error) => {
+    // The node names the permission for its status, which would not be enough.
+    throw error?.code === "forbidden" ? forbidden("a backup takes the permission admin") : error;
+  });
+  const all = members.flatMap(({ status }) => status ?? []);
   const newestFirst = all.toSorted((a, b) => b.applied - a.applied);
   const known = newestFirst.find(({ backupRecipients }) => backupRecipients?.length);
   const encrypts = all.some((one) => one.backupRecipients ?? one.backup?.keysId);

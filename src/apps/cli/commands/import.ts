@@ -239,7 +239,8 @@ async function importConfiguration(
   const { readImportSource } = await loadConfiguration();
   const [losses, inParts] = [new Losses(), format === "dir" || options.inParts];
   const missing = "there is nothing to import; name a file, or send it through a pipe";
-  const read = () => readWholeInput(context, { file, missing });
+  const advice = "split it, or import it as JSON lines, which have no limit";
+  const read = () => readWholeInput(context, { file, missing, advice });
   const source = await readImportSource(appOf(context), {
     ...options,
     read,

@@ -22,6 +22,8 @@ export type InputSource = {
   readonly file: string | undefined;
   /** The error message if standard input is a terminal, where the command would seem to hang. */
   readonly missing: string;
+  /** What to do if it is too long to be read as a whole. */
+  readonly advice?: string;
 };
 
 export type OpenedInput = {
@@ -49,7 +51,8 @@ export async function readWholeInput(context: Context, source: InputSource): Pro
     if (length <= limits.valueBytesCeiling) continue;
     const name = source.file === undefined ? "standard input" : printableText(source.file);
     const most = limits.valueBytesCeiling;
-    throw new CommandError(`${name} is longer than ${most} bytes, more than any node accepts`);
+    const end = source.advice ? `; ${source.advice}` : ", more than any node accepts";
+    throw new CommandError(`${name} is longer than ${most} bytes${end}`);
   }
   return concat(chunks);
 }

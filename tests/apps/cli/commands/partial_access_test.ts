@@ -134,7 +134,7 @@ test(
     ) {
       const { exit, stdout, stderr } = await job(`${line} --dry-run`);
       assert.deepEqual([exit, stdout.includes("- app/secret\n")], [1, true], line);
-      assert.match(stderr, /you may not write/);
+      assert.match(stderr, /^keva: you may not write/);
     }
   },
 );
@@ -191,4 +191,8 @@ test("a value that is withheld does not look empty", "app/,read", async ({ admin
     (await job("history app/secret --token-file @later.token")).stdout,
     /put app\/secret new\n.* put app\/secret \(withheld: /,
   );
+});
+
+test("a backup names the permission that it takes", "app/,read", async ({ job }) => {
+  assert.match((await job("backup @all.snap")).stderr, /a backup takes the permission admin/);
 });

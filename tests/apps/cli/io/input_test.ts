@@ -57,6 +57,8 @@ Deno.test("an endless device is refused before anything is stored", () =>
       assert.notEqual(refused.exit, 0);
       assert.match(refused.stderr, /longer than|more than|zero byte/);
     }
+    const settings = ["import", "/dev/zero", "--prefix", "a/", "--format", "env"];
+    assert.match((await on(cluster, settings, { overrides })).stderr, /bytes; split it, or /);
     const empty = await on(cluster, ["put", "k", "--file", "/dev/null"], { overrides });
     assert.match(empty.stderr, /null is empty/);
   }));
