@@ -345,6 +345,11 @@ const SCENARIOS: Record<string, Omit<Scenario, "name">> = {
     { minutes: 2, values: [61, 60] },
     onN2((seconds) => ({ keva_backup_loss_seconds: seconds })),
   ),
+  ...threshold(
+    "KevaBackupsNotDeleted",
+    { minutes: 360, values: [1, 0] },
+    onN2((failed) => ({ keva_backup_cleanup_failed: failed })),
+  ),
   "the first backup never comes": fires(
     "KevaBackupOverdue",
     thresholds.backupIntervals * 10 + 11,

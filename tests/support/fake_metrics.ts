@@ -27,7 +27,7 @@ export function fakeMetrics(status: NodeStatus): NodeMetrics {
       memoryLimitBytes: 93,
       connections: { open: 94, max: 95, configured: 96 },
       certificate: { expiresMs: 97, isRenewed: true },
-      backup: { everyMs: 98_000 },
+      backup: { everyMs: 98_000, pruneProblem: "denied" },
       ...status,
     },
     startedAtMs: 1_700_000_000_000,

@@ -349,6 +349,15 @@ groups:
           action: '"keva status" says why the continuous backup is behind.'
           runbook: docs/backup.md#continuous-backup
 
+      - alert: KevaBackupsNotDeleted
+        expr: max by (cluster) (keva_backup_cleanup_failed{job="keva"}) == 1
+        for: 6h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.cluster }} cannot delete its old backups, so their location keeps growing."
+          action: '"keva doctor" says why.'
+          runbook: docs/backup.md#scheduled-backups
+
       - alert: KevaBackupNotOnAllNodes
         expr: |
           keva_node_info{job="keva"} unless on (cluster, instance) keva_backup_interval_seconds{job="keva"}

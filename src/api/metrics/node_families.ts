@@ -337,6 +337,11 @@ function backupFamilies({ status }: NodeMetrics): Family[] {
       backup && backup.everyMs / 1000,
     ),
     gauge(
+      "keva_backup_cleanup_failed",
+      "Whether this node has made the last backup, and could not delete the old ones.",
+      backup && Number(backup.pruneProblem !== undefined),
+    ),
+    gauge(
       "keva_backup_loss_seconds",
       "On the leader: for how long writes have not reached the continuous backup.",
       lossMs === undefined ? undefined : lossMs / 1000,

@@ -279,7 +279,7 @@ export type BackupStatus = {
   readonly keepMs?: readonly number[];
   /** Why this node cannot list the backup location. */
   readonly accessProblem?: string;
-  /** Why this node could not delete old files after its last backup. */
+  /** Why this node could not delete old files, if it has made the last backup. */
   readonly pruneProblem?: string;
   /** The path of a backup that this node has found damaged. */
   readonly damaged?: string;

@@ -51,9 +51,11 @@ export class BackupMaker {
   }
 
   get status(): Pick<BackupStatus, "job" | "pruneProblem"> {
+    // The maker of a later backup has tried again, and reports its own result.
+    const isLatest = this.#options.known.last?.by === this.#context.self;
     return {
       ...this.#job && { job: this.#job },
-      ...this.#pruneProblem && { pruneProblem: this.#pruneProblem },
+      ...isLatest && this.#pruneProblem && { pruneProblem: this.#pruneProblem },
     };
   }
 

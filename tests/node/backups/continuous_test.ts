@@ -652,6 +652,19 @@ Deno.test("backups: nodes report lost access, failed deletions and lost encrypti
   await cluster.clock.until(() => !reports().some(Boolean), 90_000);
 });
 
+Deno.test("backups: a failed deletion is no longer reported once another node has made a backup", async () => {
+  const [cluster] = await started({
+    backup: { ...BACKUP, everyMs: 60_000, keep: { ...KEEP, allMs: 60_000 } },
+  });
+  const maker = cluster.node(cluster.node(await cluster.leader()).status().backup?.last?.by ?? "");
+  const { store } = maker.parts.node.backup!;
+  store.remove = () => Promise.reject<never>(new StoreError("denied"));
+  await cluster.clock.until(() => maker.status().backup?.pruneProblem === "denied", 620_000);
+  store.list = () => Promise.reject<never>(new StoreError("denied"));
+  await cluster.clock.until(() => maker.status().backup?.last?.by !== maker.id, 620_000);
+  assert.equal(maker.status().backup?.pruneProblem, undefined);
+});
+
 Deno.test("backups: a preferred node leads only once it can read the backup location", async () => {
   const [cluster] = await started({ leaderPriorities: { n3: 100 } });
   await cluster.stop("n3");
