@@ -134,3 +134,13 @@ Deno.test("a node whose next entry needs a lost value says so in its status", as
   assert.match(outage?.reason ?? "", /needs a value that it cannot read/);
   assert.deepEqual([outage?.isPlanned, damage?.unrepaired, damage?.isBlocking], [false, 1, true]);
 });
+
+Deno.test("the status leaves out memory that the kernel can drop, so the doctor raises no false alarm", async () => {
+  const cluster = await SimCluster.started({ nodes: 1 });
+  const { process } = cluster.host("n1");
+  const usage = process.usage();
+  process.usage = () => ({ ...usage, residentBytes: 900 });
+  process.privateBytes = () => 300;
+  await cluster.clock.advance(60_000);
+  assert.equal(cluster.node("n1").metrics().status.residentBytes, 300);
+});
