@@ -1,7 +1,7 @@
 /** `KevaClient`, with the methods for data: keys, watches, leases and locks. */
 
 import { utf8 } from "../base/mod.ts";
-import { isJsonType, typedJson } from "../model/mod.ts";
+import { isJsonType, STRING_TYPE, typedJson } from "../model/mod.ts";
 import { warnOnConsole } from "./callbacks.ts";
 import type { Credentials } from "./transport/credentials.ts";
 import { pause } from "./deadline.ts";
@@ -89,15 +89,7 @@ import { checked, undefinedOption } from "./options.ts";
 import { LiveValue } from "./helpers/live.ts";
 import { KeptKey } from "./helpers/registration.ts";
 import { Updater } from "./helpers/update.ts";
-import {
-  bodyOf,
-  JSON_TYPE,
-  jsonOf,
-  jsonText,
-  notJson,
-  readable,
-  STRING_TYPE,
-} from "./encoding/values.ts";
+import { bodyOf, JSON_TYPE, jsonOf, jsonText, notJson, readable } from "./encoding/values.ts";
 import { runLocked } from "./helpers/with_lock.ts";
 import { randomKey } from "./transport/idempotency_key.ts";
 import { Administration } from "./administration.ts";

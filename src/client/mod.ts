@@ -22,4 +22,4 @@ export { requireOneOrigin } from "./transport/one_origin.ts";
 export { isLockedOut } from "./error.ts";
 export { Period } from "./helpers/period.ts";
 export * from "./helpers/covered_keys.ts";
-export { HeldRevert, type ValueKeeper } from "./helpers/held_revert.ts";
+export { HeldRevert, presentItem, type ValueKeeper } from "./helpers/held_revert.ts";

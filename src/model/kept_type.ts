@@ -32,6 +32,10 @@ const KINDS: Readonly<Record<string, ValueKind>> = {
   n: "null",
 };
 
+export const TEXT_TYPE = "text/plain; charset=utf-8";
+/** A string without quotes. Readers of JSON get it as a string, even if it is "12". */
+export const STRING_TYPE = `${TEXT_TYPE}; value=string`;
+
 /** What writers send when they have chosen nothing. */
 const DEFAULT_TYPE = /^(text\/plain|application\/(octet-stream|x-www-form-urlencoded))?\s*(;|$)/i;
 
@@ -44,6 +48,11 @@ export function jsonOfStored({ value, contentType }: TypedBytes): string | undef
 /** Whether keys under the name of this value take its place in exports and live objects. */
 export function isPlaceholder(stored: TypedBytes): boolean {
   return /^(null|\{\s*\})$/.test(jsonOfStored(stored) ?? "");
+}
+
+/** Whether this is the null of a name without a value in YAML, such as `password:`. */
+export function isValueless(stored: TypedBytes): boolean {
+  return stored.value.length === 0 && isPlaceholder(stored);
 }
 
 /** Undefined if programs get the value as text or bytes. */
@@ -70,7 +79,7 @@ function formerKindOf({ value, contentType }: TypedBytes): ValueKind | undefined
 /** `former` if the value can have that type. Otherwise the default type that comes with it. */
 export function fittingType(former: string, { value, contentType }: TypedBytes): string {
   const isOfDeno = former === V8_CONTENT_TYPE || former === U64_CONTENT_TYPE;
-  if (former === "" || isOfDeno || DEFAULT_TYPE.test(former)) return contentType;
+  if (isOfDeno || (former !== STRING_TYPE && DEFAULT_TYPE.test(former))) return contentType;
   return isJsonType(former) && !kindOf({ value, contentType: former }) ? contentType : former;
 }
 
@@ -83,9 +92,9 @@ export function keptType(former: TypedBytes, next: TypedBytes): Result<string, S
   // YAML would read an empty value as null.
   const after = next.value.length === 0 ? undefined : kindOf({ value: next.value, contentType });
   if (after === before) return ok(contentType);
+  if (before === "string") return ok(STRING_TYPE);
   // Text may fill a placeholder too. But only its writer knows whether 007 or false is text.
-  const takesText = before === "string" || (before === "null" && after === undefined);
-  return takesText ? ok(next.contentType) : err(before);
+  return before === "null" && after === undefined ? ok(next.contentType) : err(before);
 }
 
 const KIND_TEXTS: Readonly<Record<StrictKind, string>> = {

@@ -12,8 +12,8 @@ import {
   unfinishedPath,
   utf8,
 } from "../../base/mod.ts";
-import { jsonOfStored } from "../../model/mod.ts";
-import { cannotExport, type Entry, TEXT_TYPE } from "./entry.ts";
+import { jsonOfStored, TEXT_TYPE } from "../../model/mod.ts";
+import { cannotExport, type Entry } from "./entry.ts";
 import { foldersOf } from "./folders.ts";
 import type { App } from "../common/mod.ts";
 

@@ -1,13 +1,8 @@
 /** The files of `docker run --env-file`, in which all that follows the equals sign is the value. */
 
 import { utf8 } from "../../base/mod.ts";
-import {
-  cannotExport,
-  type Entry,
-  type LoseInLine,
-  TEXT_TYPE,
-  type WriteOptions,
-} from "./entry.ts";
+import { TEXT_TYPE } from "../../model/mod.ts";
+import { cannotExport, type Entry, type LoseInLine, type WriteOptions } from "./entry.ts";
 import { HAS_ZERO, variablesOf } from "./env.ts";
 import { FormatError } from "./tree.ts";
 

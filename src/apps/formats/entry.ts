@@ -3,8 +3,6 @@
 import { CommandError, fromUtf8, printedKey, utf8 } from "../../base/mod.ts";
 import type { Tree, TypedBytes } from "../../model/mod.ts";
 
-export const TEXT_TYPE = "text/plain; charset=utf-8";
-
 export type Entry = TypedBytes & {
   /** The key without the prefix. */
   readonly name: string;

@@ -6,15 +6,8 @@
 
 import dotenv from "dotenv";
 import { utf8 } from "../../base/mod.ts";
-import { kindOf } from "../../model/mod.ts";
-import {
-  cannotExport,
-  type Entry,
-  type LoseInLine,
-  TEXT_TYPE,
-  textOf,
-  type WriteOptions,
-} from "./entry.ts";
+import { kindOf, TEXT_TYPE } from "../../model/mod.ts";
+import { cannotExport, type Entry, type LoseInLine, textOf, type WriteOptions } from "./entry.ts";
 import { FormatError } from "./tree.ts";
 import { variableName } from "./variable_name.ts";
 import { variableValue } from "./variable_value.ts";

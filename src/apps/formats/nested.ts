@@ -17,11 +17,12 @@ import {
   NameTree,
   type Syntax,
   syntaxOf,
+  TEXT_TYPE,
   type Tree,
   type TypedBytes,
   typedJson,
 } from "../../model/mod.ts";
-import { type Entry, TEXT_TYPE, textOf, type WriteOptions } from "./entry.ts";
+import { type Entry, textOf, type WriteOptions } from "./entry.ts";
 import { fitsJson, json } from "./json.ts";
 import { toml } from "./toml.ts";
 import { translated } from "./translate.ts";
@@ -58,6 +59,9 @@ export function readNested(
     if (isFolder(value, depth)) {
       if (numberedLists && isNumbered(value)) lose(line, `${name} would be exported as a list`);
       return value.members.forEach((one, inner) => add(`${name}/${inner}`, one, depth + 1));
+    }
+    if (/(^|\/)\u00a0/.test(name)) {
+      lose(line, "the name begins with a no-break space, which does not indent it");
     }
     const first = entries.get(name);
     if (first !== undefined) {

@@ -9,7 +9,7 @@ import {
   printedKey,
   utf8,
 } from "../../base/mod.ts";
-import { isPlaceholder, jsonOfStored } from "../../model/mod.ts";
+import { isPlaceholder, isValueless, jsonOfStored } from "../../model/mod.ts";
 import {
   dotnetId,
   dotnetVariables,
@@ -130,12 +130,12 @@ function checkNoneOmitted(prefixes: readonly PrefixItems[], options: VariableOpt
     item.value.length > 0 && !isPlaceholder(item) && jsonOfStored(item) !== "[]";
   const omitted = layers.values().flatMap((items) => {
     const last = items.at(-1) as Item;
-    return last.value.length === 0 && isPlaceholder(last) && items.some(hasValue) ? [last] : [];
+    return isValueless(last) && items.some(hasValue) ? [last] : [];
   }).toArray();
   if (omitted.length === 0) return;
   throw new CommandError(
     `${listText(omitted.map(({ key }) => printedKey(key)))} would override a value with none; ` +
-      'in the file, write a value, or null or ""',
+      'in the YAML file, write a value, or null or ""',
   );
 }
 

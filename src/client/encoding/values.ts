@@ -1,16 +1,13 @@
 /** Converts between stored bytes and the values of a program. */
 
 import { fromUtf8, printedKey } from "../../base/mod.ts";
-import { parseTypedValue } from "../../model/mod.ts";
+import { parseTypedValue, STRING_TYPE, TEXT_TYPE } from "../../model/mod.ts";
 import { invalidArgument, KevaError } from "../error.ts";
 import { bytesOf, isBinary, typeNameOf } from "./key_target.ts";
 import type { Bytes, KeyReader, ValueReader } from "../types.ts";
 
 export const JSON_TYPE = "application/json";
 const BYTES_TYPE = "application/octet-stream";
-const TEXT_TYPE = "text/plain; charset=utf-8";
-/** A string that `update` has stored without quotes. Readers of JSON get it back, even if it is "12". */
-export const STRING_TYPE = `${TEXT_TYPE}; value=string`;
 
 type Stored = {
   readonly key?: Uint8Array;

@@ -14,6 +14,8 @@ import type {
   Difference,
   HistoryRoom,
   KeyCalls,
+  Listed,
+  ListOptions,
   RevertAnswer,
   RevertOptions,
   TransactionStep,
@@ -24,6 +26,7 @@ import type {
 export type ValueKeeper = (value: Uint8Array) => Promise<() => Promise<Uint8Array>>;
 
 export type RevertCalls = KeyCalls & {
+  list(options: ListOptions): AsyncIterable<Listed>;
   historyRoom(options: CallOptions & { prefix?: Bytes }): Promise<HistoryRoom>;
   permissions(options: CallOptions): Promise<KeyPermissions>;
 };
@@ -42,8 +45,7 @@ type Write = {
   revision: number | undefined;
   /** Whether the item to replace has a lifetime or a lease, and so may go by itself. */
   readonly mayLapse: boolean;
-  /** Undefined if the present size is not known. */
-  readonly growth: Growth | undefined;
+  readonly growth: Growth;
 };
 
 /** Each key takes a check and a step. The bytes fit into a request with the default settings. */
@@ -69,15 +71,14 @@ export class HeldRevert {
     return this.#partAt(0).length < this.#writes.length;
   }
 
-  /** Plans to give a key, which now has the item `after`, the item `before`. */
-  async add({ key, before, after, afterwards, againAt }: Difference): Promise<void> {
+  /** Plans to give a key the item `before`. `present` differs from `after` if it has changed again. */
+  async add({ key, before, after, againAt }: Difference, present = after): Promise<void> {
     const value = before?.value ?? EMPTY;
     const read = await this.#keep?.(value);
     const item = before && { ...before, value: EMPTY };
     const mayLapse = (after?.expiresMs ?? after?.lease) !== undefined;
-    const isSizeUnknown = afterwards === "changed" && before !== null;
     this.#writes.push({
-      growth: isSizeUnknown ? undefined : growthOf(key, after, before),
+      growth: growthOf(key, present, before),
       mayLapse,
       key,
       item,
@@ -96,7 +97,7 @@ export class HeldRevert {
   async write(client: RevertCalls, options: Options): Promise<RevertAnswer> {
     if (this.needsParts) await this.check(client, options);
     // With the shrinking keys first, no part exceeds a quota into which the result fits.
-    this.#writes.sort((a, b) => Math.sign(a.growth?.bytes ?? 0) - Math.sign(b.growth?.bytes ?? 0));
+    this.#writes.sort((a, b) => Math.sign(a.growth.bytes) - Math.sign(b.growth.bytes));
     const done = { reverted: 0, kept: 0, skipped: 0, revisions: [] as number[] };
     let conflict: Write | undefined;
     for (let at = 0; at < this.#writes.length; this.#settled = at) {
@@ -144,10 +145,7 @@ export class HeldRevert {
       throw new KevaError({ code: "forbidden", status: 403, effect: "none", message, next });
     }
     const { quotas = [] } = await client.historyRoom({ ...call, ...prefix && { prefix } });
-    const growths = this.#writes.map(({ key, growth }) =>
-      growth ?? { key, bytes: -Infinity, keyBytes: -Infinity }
-    );
-    const exceeded = exceededQuotaOf(growths, quotas);
+    const exceeded = exceededQuotaOf(this.#writes.map(({ growth }) => growth), quotas);
     if (exceeded === undefined) return;
     const quota = exceeded.isOfKeys ? "the quota for keys" : "a quota";
     const message = `the result exceeds ${quota} by ${bytesText(exceeded.lackingBytes)}`;
@@ -201,6 +199,12 @@ export class HeldRevert {
       throw error;
     }
   }
+}
+
+/** Unlike `get`, this shows when an item has no content type. */
+export async function presentItem(client: RevertCalls, key: Uint8Array): Promise<Version | null> {
+  const [first] = await Array.fromAsync(client.list({ prefix: key, limit: 1, values: true }));
+  return first?.key.length === key.length ? first : null;
 }
 
 function fitsOneTransaction(writes: readonly Write[]): boolean {

@@ -6,7 +6,7 @@
 import { bytesText, limits, printedKey } from "../../base/mod.ts";
 import { revertActionOf, RevertCost } from "../../model/mod.ts";
 import { KevaError } from "../error.ts";
-import { HeldRevert, type RevertCalls } from "./held_revert.ts";
+import { HeldRevert, presentItem, type RevertCalls } from "./held_revert.ts";
 import { diff, revertOnNode, type Send } from "../requests/history.ts";
 import type { RevertAnswer, RevertOptions } from "../types.ts";
 
@@ -22,7 +22,7 @@ export async function revert(
     return answer;
   }, async (error) => {
     if (!options.inParts || !isTooMuchAtOnce(error)) throw error;
-    return await writeCopy(client, await copyOf(send, options), options);
+    return await writeCopy(client, await copyOf(client, send, options), options);
   });
   return { ...done, ...skipped > 0 && { skipped } };
 }
@@ -34,7 +34,7 @@ function isTooMuchAtOnce(error: unknown): boolean {
 
 type Copy = { readonly held: HeldRevert; kept: number; skipped: number };
 
-async function copyOf(send: Send, options: Options): Promise<Copy> {
+async function copyOf(client: RevertCalls, send: Send, options: Options): Promise<Copy> {
   const [copy, cost] = [{ held: new HeldRevert(), kept: 0, skipped: 0 }, new RevertCost()];
   for await (const one of diff(send, { ...options, values: true })) {
     const action = revertActionOf(one, options);
@@ -44,7 +44,7 @@ async function copyOf(send: Send, options: Options): Promise<Copy> {
     if (action !== "write" && action !== "overwrite") continue;
     cost.add(one);
     if (!cost.fitsMemory) throw tooLarge();
-    await copy.held.add(one);
+    await copy.held.add(one, action === "write" ? one.after : await presentItem(client, one.key));
   }
   return copy;
 }

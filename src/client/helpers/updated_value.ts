@@ -1,7 +1,7 @@
 /** Gives the value of a key to the function of an update, and stores its result with the same meaning. */
 
 import { printedKey, utf8 } from "../../base/mod.ts";
-import { isJsonType, isRoundedInteger, kindOf, typedJson } from "../../model/mod.ts";
+import { isJsonType, isRoundedInteger, kindOf, STRING_TYPE, typedJson } from "../../model/mod.ts";
 import type { Bytes, Item } from "../types.ts";
 import {
   invalidValue,
@@ -11,7 +11,6 @@ import {
   notJson,
   readable,
   settingOf,
-  STRING_TYPE,
 } from "../encoding/values.ts";
 
 export type Change<T> = (value: T | undefined) => T | PromiseLike<T>;

@@ -5,8 +5,9 @@ import { parse as parseToml, stringify as tomlText } from "smol-toml";
 import { parse as parseYaml, stringify as yamlText } from "yaml";
 import { utf8 } from "../../../src/base/mod.ts";
 import { configurationText, readImportSource } from "../../../src/apps/formats/configuration.ts";
-import { type Entry, TEXT_TYPE } from "../../../src/apps/formats/entry.ts";
+import type { Entry } from "../../../src/apps/formats/entry.ts";
 import { formatOfFile } from "../../../src/apps/formats/format_names.ts";
+import { TEXT_TYPE } from "../../../src/model/mod.ts";
 import { Losses } from "../../../src/apps/formats/losses.ts";
 import { need, testWith } from "../../support/needs.ts";
 import { fc } from "../../support/property.ts";
@@ -235,6 +236,11 @@ Deno.test("what cannot be read is refused with its line", async () => {
   for (const [format, content, message] of cases) {
     await assert.rejects(read(format, content), { name: "CommandError", message });
   }
+});
+
+Deno.test("YAML that is indented with no-break spaces is a loss", async () => {
+  const { warnings } = await read("yaml", "db:\n\u00a0\u00a0host: a\n");
+  assert.match(warnings, /line 2: the name begins with a no-break space/);
 });
 
 Deno.test("an export to .env names variables, and refuses keys that get the same name", () => {

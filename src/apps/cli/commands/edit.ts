@@ -13,12 +13,11 @@ import {
   shellWord,
   utf8,
 } from "../../../base/mod.ts";
-import { kindOf } from "../../../model/mod.ts";
+import { kindOf, TEXT_TYPE } from "../../../model/mod.ts";
 import { type Item, KevaError, type PutOptions } from "../../../client/mod.ts";
 import { connectAndName } from "../connect/named_cluster.ts";
 import type { Context } from "../context.ts";
 import { describeError, onSignals } from "../../common/mod.ts";
-import { TEXT_TYPE } from "../../formats/mod.ts";
 import { connectionWords } from "../io/connection_flags.ts";
 import { isBlank } from "../io/input.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";

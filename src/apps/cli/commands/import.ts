@@ -11,7 +11,7 @@ import {
   shellPath,
   usageError,
 } from "../../../base/mod.ts";
-import { asFolder, historyBytesOf } from "../../../model/mod.ts";
+import { asFolder, historyBytesOf, isValueless } from "../../../model/mod.ts";
 import { ALL_PERMISSIONS, coversKey, type KevaClient, KevaError } from "../../../client/mod.ts";
 import type { Context } from "../context.ts";
 import type { ConnectOptions } from "../connect/connect.ts";
@@ -25,6 +25,7 @@ import {
   type ExportedItem,
   type Format,
   formatOfFile,
+  growingOf,
   ImportItemParser,
   type ImportSource,
   ITEM_ENCODINGS,
@@ -239,7 +240,7 @@ async function importConfiguration(
   const { readImportSource } = await loadConfiguration();
   const [losses, inParts] = [new Losses(), format === "dir" || options.inParts];
   const missing = "there is nothing to import; name a file, or send it through a pipe";
-  const advice = "split it, or import it as JSON lines, which have no limit";
+  const advice = "split it into several files";
   const read = () => readWholeInput(context, { file, missing, advice });
   const source = await readImportSource(appOf(context), {
     ...options,
@@ -268,11 +269,16 @@ function emptyInputText(file: string | undefined): string {
 async function importChanges(
   context: Context,
   source: ImportSource,
-  options: ImportOptions & NamedCluster & { readonly under: Uint8Array; readonly losses?: Losses },
+  options: ImportOptions & NamedCluster & {
+    readonly under: Uint8Array;
+    /** Only for lines of JSON: their folder. A caller learns only the quotas around its keys. */
+    readonly folder?: Uint8Array | undefined;
+    readonly losses?: Losses;
+  },
 ): Promise<void> {
   const { client, flags, under: prefix, inParts, losses, dryRun = false } = options;
   const { stdout } = context;
-  const plan = await planUndo(appOf(context), client, prefix);
+  const plan = await planUndo(appOf(context), client, options.folder ?? prefix);
   const { asJob, quotas, permissions } = plan;
   for (const { key } of dryRun ? source.items : []) checkReadable(permissions, { key });
   const difference = await compare(client, source, { prefix, dryRun });
@@ -291,12 +297,21 @@ async function importChanges(
     for (const change of changes) stdout.write(changeLines(change, showsValues(context, options)));
     stdout.write(`${counts} (dry run; nothing was stored)\n`);
   }
-  checkStorable(changes, { ...plan, prefix });
+  checkStorable(changes, plan);
+  // Lines of JSON are stored as they come, and not in the order that suits a quota.
+  checkQuotas(options.folder ? growingOf(changes) : changes, { quotas, prefix });
   if (!inParts) checkFitsOneRevision(difference);
   if (losses !== undefined) {
     for (const text of await clashesOf(client, difference, prefix)) losses.add(text);
     for (const { key } of changes.filter(({ hasOtherEnd }) => hasOtherEnd)) {
       losses.add(`${printedKey(key)} expires or has a lease, and would become permanent`);
+    }
+    for (const { key, item } of changes) {
+      if (item === undefined || !isValueless(item) || coversKey(permissions.read, key)) continue;
+      losses.add(
+        `${item.place}: ${printedKey(key)} may lose a value that you may not read; ` +
+          'write one, or null or ""',
+      );
     }
     losses.settle(appOf(context), options);
   }
@@ -334,9 +349,7 @@ async function importChanges(
 /** What the node would refuse. In parts, it would do so only after storing the earlier ones. */
 function checkStorable(
   changes: readonly Change[],
-  { permissions, quotas, prefix, valueBytesMax = Infinity }: UndoPlan & {
-    readonly prefix: Uint8Array;
-  },
+  { permissions, valueBytesMax = Infinity }: UndoPlan,
 ): void {
   for (const { key, item } of changes) {
     const denial = denialOf(permissions, "write", { key });
@@ -346,12 +359,18 @@ function checkStorable(
       `${item.place}: the value has ${item.value.length} bytes, and ${valueBytesMax} are allowed\nnothing was stored`,
     );
   }
+}
+
+function checkQuotas(
+  changes: readonly Change[],
+  { quotas, prefix }: { readonly quotas: UndoPlan["quotas"]; readonly prefix: Uint8Array },
+): void {
   const exceeded = exceededQuota(changes, quotas);
   if (exceeded === undefined) return;
   const part = exceeded.prefix.length > prefix.length ? ` of ${printedKey(exceeded.prefix)}` : "";
   const quota = exceeded.isOfKeys ? "the quota for keys" : `the quota${part}`;
   throw new CommandError(
-    `the result exceeds ${quota} by ${bytesText(exceeded.lackingBytes)}; ` +
+    `the import exceeds ${quota} by ${bytesText(exceeded.lackingBytes)}; ` +
       "delete items or raise the quota\nnothing was stored",
   );
 }
@@ -384,6 +403,7 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
     if (about.expiresMs !== undefined && await hasLease(client, key)) return held++;
     // It would be deleted at once, and with it the item that its key has now.
     if ((about.expiresMs ?? Infinity) <= context.ports.clock.wallTime()) return expired++;
+    folder = sharedFolder(folder ?? key, key);
     if (dryRun) {
       const { contentType = "application/octet-stream" } = about;
       return items.push({
@@ -395,7 +415,6 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
         place,
       });
     }
-    folder = sharedFolder(folder ?? key, key);
     leased ||= about.lease !== undefined;
     plan = await (planning ??= planUndo(appOf(context), client));
     const { read, write } = plan.permissions;
@@ -450,6 +469,7 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
       flags,
       inParts: true,
       under: EMPTY,
+      folder,
     });
   }
   warnOfEndedLeases(context, importer.leaseEnded);

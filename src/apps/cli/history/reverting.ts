@@ -8,6 +8,7 @@ import {
   type KevaClient,
   KevaError,
   type Moment,
+  presentItem,
   type RevertAnswer,
   type RevertOptions,
 } from "../../../client/mod.ts";
@@ -158,7 +159,8 @@ async function checkKnown(shown: Shown): Promise<void> {
   if (preview.all > 0 || preview.isPartlyDone) return;
   if (span.job !== undefined) {
     throw new CommandError(
-      `the job ${span.job} has changed none of these keys after revision ${revision}; check its ID`,
+      `the job ${span.job} has changed none of these keys after revision ${revision}, ` +
+        "so there is nothing to undo; if it should have, check its ID",
     );
   }
   if (prefix?.length === 0) return;
@@ -189,14 +191,8 @@ async function* differences(
 ): AsyncGenerator<Difference> {
   const onPartial = prefix && failIfPartial(prefix);
   for await (const one of client.diff({ ...span, values: true, onPartial })) {
-    if (one.afterwards !== "changed" || conflicts !== "overwrite") yield one;
-    else {
-      // Unlike `get`, a list shows when an item has no content type.
-      const [first] = await Array.fromAsync(
-        client.list({ prefix: one.key, limit: 1, values: true }),
-      );
-      yield { ...one, after: first?.key.length === one.key.length ? first : null };
-    }
+    const isOverwritten = one.afterwards === "changed" && conflicts === "overwrite";
+    yield isOverwritten ? { ...one, after: await presentItem(client, one.key) } : one;
   }
 }
 

@@ -5,7 +5,7 @@ import { parse as parseToml, stringify as tomlText } from "smol-toml";
 import { parse as parseYaml, stringify as yamlText } from "yaml";
 import { utf8 } from "../../../../src/base/mod.ts";
 import { KevaError } from "../../../../src/client/mod.ts";
-import { jsonOfStored } from "../../../../src/model/mod.ts";
+import { jsonOfStored, STRING_TYPE } from "../../../../src/model/mod.ts";
 import { fc } from "../../../support/property.ts";
 import { editor, type Setting, test } from "./settings_site.ts";
 
@@ -73,6 +73,20 @@ const CASES: readonly [yaml: string, text: string, value?: unknown][] = [
   [`[${"1, ".repeat(2_000)}1]`, "2"],
   ["[True]", `[${"a, ".repeat(22_000)}a]`],
 ];
+
+test("a string stays a string for readers of JSON, whatever text replaces it", async (t) => {
+  for (const [name, write] of Object.entries(WRITERS)) {
+    const [quoted, updated] = [`${name}/quoted`, `${name}/updated`];
+    await t.client.putJson(quoted, "1.9");
+    await t.client.update(updated, () => "1.9");
+    for (const key of [quoted, updated]) {
+      for (const text of ["1.10", "word", "true"]) {
+        assert.ok(await write(t, key, text), key);
+        assert.equal((await t.client.getJson(key))?.value, text, key);
+      }
+    }
+  }
+});
 
 test("a date stays a date, and no export has a day that does not exist", async (t) => {
   await t.keva("import --prefix p --format toml", { stdin: "a = 2027-03-31" });
@@ -212,7 +226,7 @@ test("an append breaks no typed value, and a transaction sees the types of its o
   assert.equal((await t.client.get("a"))?.contentType, "application/json");
   await t.client.putJson("a", "abc");
   await t.client.txn({ then: [{ op: "append", key: "a", value: "x" }] });
-  assert.equal((await t.client.get("a"))?.contentType, "text/plain");
+  assert.equal((await t.client.get("a"))?.contentType, STRING_TYPE);
 });
 
 test("a string of JSON stays a string, and a list a list, however long they are", async (t) => {

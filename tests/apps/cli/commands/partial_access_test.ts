@@ -196,3 +196,26 @@ test("a value that is withheld does not look empty", "app/,read", async ({ admin
 test("a backup names the permission that it takes", "app/,read", async ({ job }) => {
   assert.match((await job("backup @all.snap")).stderr, /a backup takes the permission admin/);
 });
+
+test(
+  "a name without a value does not blank a key that the caller may not read",
+  "app/,write",
+  async ({ admin, job, write }) => {
+    write("app.yaml", "secret:\n");
+    assert.match(
+      (await job("import @app.yaml --prefix app/")).stderr,
+      /line 1: .* may lose a value/,
+    );
+    assert.equal(await admin("list --values"), ITEMS);
+  },
+);
+
+test(
+  "the dry run of items sees a quota around the caller's keys",
+  "app/open/,read app/open/,write",
+  async ({ admin, job, write }) => {
+    await admin("quota set app/ 1KiB");
+    write("items", JSON.stringify({ key: "app/open/b", value: "a b".repeat(1_000) }));
+    assert.match((await job("import @items --dry-run")).stderr, /exceeds the quota of app\//);
+  },
+);

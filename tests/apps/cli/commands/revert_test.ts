@@ -593,6 +593,27 @@ Deno.test("the dry run of a revert fails if its result exceeds a quota", () =>
     assert.match(stderr, /^keva: the result exceeds a quota/);
   }));
 
+Deno.test("a key that has changed again does not hide that a revert exceeds a quota", () =>
+  withKeva(async (keva, client) => {
+    const { revision: since } = await client.put("q/a", "v".repeat(5_000));
+    const { revision: until } = await client.put("q/a", "wrong");
+    await client.put("q/a", "later");
+    await client.setQuota("q/", 1_000);
+    const line = `revert q/ --to ${since} --from ${until} --conflicts overwrite --dry-run`;
+    assert.match((await keva(line)).stderr, /^keva: the result exceeds a quota/);
+  }));
+
+Deno.test("the dry run of items counts on no room that a later line makes", () =>
+  withKeva(async (keva, client) => {
+    await client.put("q/b", "v".repeat(2_000));
+    await client.setQuota("q/", 3_000);
+    const stdin = [{ key: "q/a", value: "v".repeat(2_000) }, { key: "q/b", value: "v" }]
+      .map((item) => JSON.stringify(item)).join("\n");
+    for (const flag of ["--dry-run", "--parallel 1"]) {
+      assert.match((await keva(`import --encoding text ${flag}`, { stdin })).stderr, /quota/);
+    }
+  }));
+
 Deno.test("a revert in parts completes if its result fits the quota", () =>
   withLimits({ revertKeysMax: 2 }, () =>
     withKeva(async (keva, client) => {

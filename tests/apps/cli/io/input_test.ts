@@ -58,7 +58,7 @@ Deno.test("an endless device is refused before anything is stored", () =>
       assert.match(refused.stderr, /longer than|more than|zero byte/);
     }
     const settings = ["import", "/dev/zero", "--prefix", "a/", "--format", "env"];
-    assert.match((await on(cluster, settings, { overrides })).stderr, /bytes; split it, or /);
+    assert.match((await on(cluster, settings, { overrides })).stderr, /bytes; split it into /);
     const empty = await on(cluster, ["put", "k", "--file", "/dev/null"], { overrides });
     assert.match(empty.stderr, /null is empty/);
   }));
