@@ -8,12 +8,17 @@ import { prefixRange } from "../key_ranges.ts";
 
 /** A quota that covers more than `prefix` is given as one of `prefix`. */
 export function quotaRooms(
-  { access, replica: { state } }: { readonly access: Access; readonly replica: Replica },
+  { access, replica }: { readonly access: Access; readonly replica: Replica },
   caller: Caller,
   prefix: Uint8Array,
 ): QuotaRoom[] {
-  const freeKeyBytes = state.keyQuotaBytes - state.usedKeyBytes;
-  const outer = [...state.prefixQuotas.covering(prefix), state]
+  const { state } = replica;
+  // A nearly empty cluster stores no quota yet, but a large import would soon meet it.
+  const { status } = replica.metrics();
+  const quotaBytes = Math.min(state.quotaBytes, status.ownQuotaBytes ?? Infinity);
+  const freeKeyBytes = Math.min(state.keyQuotaBytes, status.ownKeyQuotaBytes ?? Infinity) -
+    state.usedKeyBytes;
+  const outer = [...state.prefixQuotas.covering(prefix), { quotaBytes, usedBytes: state.usedBytes }]
     .map(({ quotaBytes, usedBytes }) => ({ prefix, quotaBytes, usedBytes }));
   const inner = state.prefixQuotas.all()
     .filter((one) => one.prefix.length > prefix.length && hasPrefix(one.prefix, prefix));

@@ -116,6 +116,11 @@ test("a dry run shows its changes, and fails for a quota", async (t) => {
   assert.match(stderr, /exceeds the quota/);
 });
 
+test("the first import of an empty cluster knows the quota", async (t) => {
+  const { quotas = [] } = await t.client.historyRoom({ prefix: "a/" });
+  assert.ok(quotas.some(({ freeBytes, freeKeyBytes = 0 }) => freeBytes > 0 && freeKeyBytes > 0));
+});
+
 test("no lock and no item that expires becomes permanent", async (t) => {
   await t.client.put("a/PORT", "1");
   const lock = await t.client.lock("a/migration");
