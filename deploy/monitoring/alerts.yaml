@@ -256,14 +256,14 @@ groups:
           action: Delete items, or give the smallest nodes more memory. At the quota, writes that add keys are refused.
           runbook: docs/operations.md#the-quota
 
-      # A node lowers its limit of connections to fit that of open files, so this covers both.
+      # A node lowers its limit of connections to fit its open files and memory, so this covers all.
       - alert: KevaConnectionLimitNear
         expr: keva_http_connections{job="keva"} / keva_http_connections_max{job="keva"} >= 0.8
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} of {{ $labels.cluster }} has {{ $value | humanizePercentage }} of the connections that it accepts."
-          action: '"keva doctor" says whether to raise the limit of open files or limits.connections_max. Look for clients that leave connections open.'
+          action: '"keva doctor" says whether to raise the memory, the limit of open files or limits.connections_max. Look for clients that leave connections open.'
           runbook: docs/limits.md#limits
 
       # A full pool of remembered requests refuses nothing: busy callers only keep theirs less long.

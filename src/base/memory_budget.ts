@@ -39,11 +39,13 @@ export const ANSWERS_MULTIPLE_MAX = 2;
  * for its disk and among the unwritten values.
  */
 const WRITE_COPIES = 8;
+/** A byte of keys takes a quarter more in the indexes. */
+const INDEXED_KEY = 1 + 1 / 4;
 /**
- * A byte of keys takes a quarter more in the indexes, and an eighth each for leases and remembered
- * requests (`state/kv/quota.ts`). All that exists twice while a snapshot is loaded or written.
+ * Leases and remembered requests add an eighth each (`state/kv/quota.ts`). All that exists twice
+ * while a snapshot is loaded or written.
  */
-const KEY_COPIES = 2 * (1 + 1 / 4 + 2 / 8);
+const KEY_COPIES = 2 * (INDEXED_KEY + 2 / 8);
 
 /**
  * A share has `leastMib` in the least memory, and `growth` of all further memory, until its limit has
@@ -78,6 +80,11 @@ export const MEMORY_SHARES = {
   /** Keys, leases and idempotency keys, twice. */
   state: { leastMib: 28, growth: 0 },
 } as const satisfies Record<string, Share>;
+
+/** The part of the state's share that keys do not use yet. Connections may borrow it. */
+export function unusedByKeys({ keyBytesMax }: MemoryBudget, usedKeyBytes: number): number {
+  return keyBytesMax < Infinity ? Math.max(0, keyBytesMax - usedKeyBytes) * 2 * INDEXED_KEY : 0;
+}
 
 export type ShareName = keyof typeof MEMORY_SHARES;
 

@@ -23,7 +23,8 @@ happens when callers compete for a limit.`;
 
 const BY_MEMORY = `A node with little [memory](production.md#memory) has lower limits. The quota for
 keys, the leases and the idempotency keys follow the smallest member. A larger \`storage.cache_bytes\`
-or \`limits.value_bytes_max\` leaves less for keys.`;
+or \`limits.value_bytes_max\` leaves less for keys. While the keys are near their quota, a connection
+that has sent long requests over TLS counts as three.`;
 const MEMORIES_MIB = [256, 512, 1_024, 2_048, 4_096, 16_384];
 
 const SIZES = [["MiB", 2 ** 20], ["KiB", 2 ** 10], ["bytes", 1]] as const;

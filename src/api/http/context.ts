@@ -66,6 +66,8 @@ export type ServerContext = {
   longBodies: number;
   /** Only a running node has one. */
   readonly scheduler?: Scheduler | undefined;
+  /** The memory that connections may use beyond their share. */
+  readonly spareBytes?: (() => number) | undefined;
   readonly router: RequestRouter;
   readonly hold?: WaitForPolicyReload | undefined;
   readonly counters: HttpCounters;

@@ -383,7 +383,7 @@ function clientPortFamilies({ status: { connections, certificate } }: NodeMetric
   return [
     gauge(
       "keva_http_connections_max",
-      "Connections that the node accepts; fewer than configured if it lacks files.",
+      "Connections that the node accepts; fewer than configured if it lacks files or memory.",
       connections?.max,
     ),
     gauge(

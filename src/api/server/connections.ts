@@ -216,10 +216,12 @@ export class Connections {
 
   /**
    * The buffers of a connection grow with long requests, and some never shrink. While all together
-   * exceed their share, the account that has the most loses its largest ones, idle ones first.
+   * exceed their share and the spare memory, the account that has the most loses its largest ones,
+   * idle ones first.
    */
   #keepWithinShare(): void {
-    const { connectionBytesMax } = this.#context.limits;
+    const { limits, spareBytes } = this.#context;
+    const connectionBytesMax = limits.connectionBytesMax + (spareBytes?.() ?? 0);
     let bytes = 0;
     for (const { memoryBytes } of this.#serving) bytes += memoryBytes;
     if (bytes <= connectionBytesMax) return;

@@ -77,6 +77,7 @@ type ConnectionOptions = Omit<HttpOptions, "service" | "limits"> & {
   readonly router: RequestRouter;
   readonly counters: HttpCounters;
   readonly scheduler?: Scheduler;
+  readonly spareBytes?: () => number;
   readonly credentials?: CredentialStatus;
 };
 
@@ -126,6 +127,7 @@ export async function serveHttp(options: HttpOptions): Promise<HttpServer> {
     router,
     counters,
     scheduler: service.scheduler,
+    spareBytes: () => service.spareBytes,
     credentials: service,
   });
   let notice: Timer | undefined;
@@ -182,6 +184,7 @@ export async function serveConnections(options: ConnectionOptions): Promise<Conn
     streams: new Pool("streams", limits.streamsMax),
     longBodies: 0,
     scheduler: options.scheduler,
+    spareBytes: options.spareBytes,
     router,
     hold,
     counters,

@@ -14,6 +14,7 @@ import {
   pollUntil,
   Pool,
   type Result,
+  unusedByKeys,
 } from "../../base/mod.ts";
 import { hasFeature, healthProblemOf, type StrictKind } from "../../model/mod.ts";
 import type { Replica } from "../../node/mod.ts";
@@ -303,6 +304,10 @@ export class Service {
 
   get budget(): MemoryBudget {
     return this.#replica.budget;
+  }
+
+  get spareBytes(): number {
+    return unusedByKeys(this.budget, this.#replica.state.usedKeyBytes);
   }
 
   /** Increases whenever a credential may have ended. */

@@ -65,6 +65,48 @@ etcdTest(
     }),
 );
 
+/** Reads the calls in small steps, so that their answers are under way together. */
+async function readSideBySide<T>(
+  calls: readonly { allow(count: number): unknown; take(ms: number): Promise<T[]> }[],
+): Promise<T[][]> {
+  const all = calls.map((): T[] => []);
+  for (let round = 0; round < 300 && all.some((one) => one.length === 0); round++) {
+    for (const call of calls) call.allow(50_000);
+    for (const [at, call] of calls.entries()) all[at]?.push(...await call.take(2));
+  }
+  return all;
+}
+
+function fillUnevenly(harness: Harness): void {
+  fill(harness, 1_100, 500);
+  for (const name of "ab") harness.replica.store(`d/${name}`, new Uint8Array(900_000));
+}
+
+etcdTest("ranges that end in long values wait for room", {
+  budget: { unsentBytesMax: 2_000_000 },
+}, async (etcd, harness) => {
+  fillUnevenly(harness);
+  const calls = Array.from(
+    { length: 12 },
+    () => etcd.open("KV/Range").send(DIRECTORY).endRequest(),
+  );
+  for (const [answer] of await readSideBySide(calls)) assert.equal(answer?.kvs.length, 1_102);
+});
+
+etcdTest("a revision that ends in long values waits for room", {
+  budget: { unsentBytesMax: 3_000_000 },
+}, async (etcd, harness) => {
+  fillUnevenly(harness);
+  const create_request = { ...DIRECTORY, prev_kv: true };
+  const watches = Array.from(
+    { length: 12 },
+    () => etcd.open("Watch/Watch").send({ create_request }),
+  );
+  for (const watch of watches) await watch.take();
+  await etcd.call("KV/DeleteRange", DIRECTORY);
+  for (const [answer] of await readSideBySide(watches)) assert.equal(answer?.events.length, 1_102);
+});
+
 for (const fragment of [false, true]) {
   etcdTest(`watchers get a revision that is longer than the pool of answers (${fragment})`, {
     budget: { unsentBytesMax: 4_000_000 },

@@ -108,6 +108,21 @@ Deno.test("when connections outgrow their share, the largest user loses some", a
   await harness.stop();
 });
 
+Deno.test("connections may use the memory that keys leave unused", async () => {
+  const harness = await Harness.start({
+    limits: { connectionBytesMax: 100_000 },
+    budget: { keyBytesMax: 1_000_000 },
+    bufferBytes: () => 200_000,
+  });
+  for (let count = 0; count < 10; count++) await harness.connect();
+  await harness.clock.advance(300);
+  assert.equal(harness.server.counters.open, 10);
+  for (let at = 0; at < 750; at++) harness.replica.store(`${at}`.padEnd(1_000), new Uint8Array(1));
+  await harness.clock.advance(300);
+  assert.equal(harness.server.counters.open, 2);
+  await harness.stop();
+});
+
 Deno.test("a connection that is closed for its buffers still gets the answer to its write", async () => {
   let bufferBytes = 0;
   const harness = await Harness.start({ bufferBytes: () => bufferBytes });

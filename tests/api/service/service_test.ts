@@ -296,7 +296,7 @@ Deno.test("Service repeats a refusal, and refuses idempotency keys that do not f
 
 /** They need no permission, or check each key, which other tests show. */
 const UNCHECKED = [
-  ...["turnsOf", "pools", "budget", "accessVersion", "hasEnded"],
+  ...["turnsOf", "pools", "budget", "spareBytes", "accessVersion", "hasEnded"],
   ...["constructor", "identify", "guarded", "ready", "request", "list", "watch"],
   ...[
     "isOut",

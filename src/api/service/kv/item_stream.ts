@@ -1,9 +1,10 @@
 /** A result that is too large to keep in memory, and is read while the client takes it. */
 
-import { EMPTY } from "../../../base/mod.ts";
+import { EMPTY, limits } from "../../../base/mod.ts";
 import { type KeyValue, type StoredItem, withValue } from "../../../state/kv/mod.ts";
 import type { ServiceError } from "../errors.ts";
-import { type RangeReader, valueBytesOf } from "./range_reader.ts";
+import type { Turns } from "../sharing/scheduler.ts";
+import type { RangeReader } from "./range_reader.ts";
 
 export type ItemStream<One = KeyValue> = {
   /**
@@ -23,28 +24,43 @@ type Source = readonly StoredItem[] | (() => AsyncIterable<readonly StoredItem[]
 /** The memory of an item that was found, besides its key and value. */
 const FOUND_ITEM_BYTES = 200;
 
+/** The values that a stream has in memory: those of its present part. */
+export class HeldValues {
+  bytes = 0;
+
+  /** Call it before the next part is read. Only a part that is clearly longer waits for room. */
+  readonly replace = async (bytes: number, turns: Turns): Promise<void> => {
+    if (bytes > this.bytes + limits.longReadBytes) {
+      // Otherwise streams that wait could take all the room that they wait for.
+      this.bytes = 0;
+      await turns.awaitRoom();
+    }
+    this.bytes = bytes;
+  };
+}
+
 /** `source` is a list of items, or a function that finds them again, a page at a time. */
 export function streamOf(source: Source, reader: RangeReader, hasValues = true): ItemStream {
   const isKept = typeof source !== "function";
   const keptBytes = isKept ? foundBytesOf(source) : 0;
-  let heldBytes = keptBytes;
+  const values = new HeldValues();
+  let pageBytes = keptBytes;
   async function* read({ onlyMeasures } = { onlyMeasures: false }): ReturnType<ItemStream> {
     for await (const page of isKept ? [source] : source()) {
       if (page === null) return yield null;
-      const pageBytes = heldBytes = foundBytesOf(page);
+      pageBytes = foundBytesOf(page);
       if (!hasValues || onlyMeasures) yield page.map(hasValues ? withZeros : keyOnly);
       else {
-        let at = 0;
-        for await (const part of reader.loadParts(page)) {
+        for await (const part of reader.loadParts(page, values.replace)) {
           if (part === null) return yield null;
-          heldBytes = pageBytes + valueBytesOf(page.slice(at, at += part.length));
           yield part;
         }
       }
     }
-    heldBytes = keptBytes;
+    [pageBytes, values.bytes] = [keptBytes, 0];
   }
-  return Object.assign(read, { failure: () => reader.failure, heldBytes: () => heldBytes });
+  const heldBytes = () => pageBytes + values.bytes;
+  return Object.assign(read, { failure: () => reader.failure, heldBytes });
 }
 
 export function keyOnly(stored: StoredItem): KeyValue {

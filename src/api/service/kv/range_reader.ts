@@ -191,13 +191,21 @@ export class RangeReader {
     });
   }
 
-  /** Reads the values of `items` in parts of a bounded size. After a failure, the last is null. */
-  async *loadParts(items: readonly StoredItem[]): AsyncGenerator<KeyValue[] | null, void> {
+  /**
+   * Reads the values of `items` in parts of a bounded size. After a failure, the last is null.
+   * `before` gets the bytes of each part, and may delay its read.
+   */
+  async *loadParts(
+    items: readonly StoredItem[],
+    before?: (bytes: number, turns: Turns) => Promise<void>,
+  ): AsyncGenerator<KeyValue[] | null, void> {
     for (let from = 0, to = 0; from < items.length; from = to) {
-      for (let bytes = 0; to < items.length && bytes < limits.turnBytesMax; to++) {
+      let bytes = 0;
+      for (; to < items.length && bytes < limits.turnBytesMax; to++) {
         bytes += (items[to] as StoredItem).length;
       }
       if (from > 0) await this.#pauseIfDue();
+      await before?.(bytes, this.#turns);
       const part = await this.load(items.slice(from, to));
       yield part;
       if (part === null) return;

@@ -26,6 +26,8 @@ export type Turns = {
   readonly pause: () => Promise<void>;
   /** Waits before a read whose answer may be long, so that only a few are built at a time. */
   readonly beginLongRead: () => Promise<void>;
+  /** Waits before an answer that has begun reads a part that is longer than its last one. */
+  readonly awaitRoom: () => Promise<void>;
   /** Calls `resume` when a watch has its turn. With `isLong`, it waits like a long read. */
   readonly wake: (resume: () => void, isLong?: boolean) => void;
   /** Calls `resume` when a write whose result may be long has its turn. */
@@ -65,9 +67,22 @@ const SLICE_STEPS_MAX = 16;
 const STEP_MS = 0.5;
 /** Each step counts as this long at least, so that accounts take turns on a simulated clock too. */
 const STEP_MS_MIN = 0.01;
-/** With more of the pool of answers in use, the long ones that are being built might not fit. */
+/** With more of the pool of answers in use, its largest users begin no long answer. */
 export const NEARLY_FULL = 3 / 4;
-const QUEUES = 6;
+/**
+ * The multiples of that pool up to which other work goes on. Each is higher than the one before, so
+ * that what has filled the pool cannot block it. All leave room below `ANSWERS_MULTIPLE_MAX`.
+ */
+const ROOM = {
+  /** Longer parts of answers that have begun, counting only what their own account holds. */
+  ownParts: 1,
+  /** Short events of the largest users. */
+  shortEvents: 1.2,
+  /** Long answers of the other users. */
+  longAnswers: 1.25,
+  parts: 1.5,
+};
+const QUEUES = 7;
 const IDLE_QUEUES_MIN = 256;
 
 /** Waiters in the order of their arrival, any of which may leave. */
@@ -122,6 +137,7 @@ class AccountQueues {
   /** Long work that does not count as a waiting read. */
   readonly longEvents = new Waiters();
   readonly longWrites = new Waiters();
+  readonly parts = new Waiters();
   /** The reads that wait for the disk. */
   onDisk = 0;
   readonly burst: Burst = { size: 0, lastAt: -Infinity };
@@ -137,7 +153,8 @@ class AccountQueues {
 
   get isEmpty(): boolean {
     return this.starts.length + this.longReads.length + this.paused.length +
-        this.watches.length + this.longEvents.length + this.longWrites.length === 0;
+        this.watches.length + this.longEvents.length + this.longWrites.length +
+        this.parts.length === 0;
   }
 }
 
@@ -181,11 +198,12 @@ export class Scheduler {
   }
 
   turnsOf(account: Account): Turns {
-    const wait = (queue: "paused" | "longReads") =>
+    const wait = (queue: "paused" | "longReads" | "parts") =>
       new Promise<void>((resume) => this.#enqueue(account, queue, resume));
     return {
       pause: () => wait("paused"),
       beginLongRead: () => wait("longReads"),
+      awaitRoom: () => wait("parts"),
       wake: (resume, isLong) => this.#enqueue(account, isLong ? "longEvents" : "watches", resume),
       beginLongWrite: (resume) => this.#enqueue(account, "longWrites", resume),
       awaitDisk: (read, bytes) => this.#awaitDisk(account, read, bytes),
@@ -294,7 +312,7 @@ export class Scheduler {
 
   #enqueue(
     account: Account,
-    queue: "paused" | "longReads" | "watches" | "longEvents" | "longWrites",
+    queue: "paused" | "longReads" | "watches" | "longEvents" | "longWrites" | "parts",
     resume: () => void,
   ): void {
     const queues = this.#queuesOf(account);
@@ -366,6 +384,8 @@ export class Scheduler {
         return this.#beginLong(queues, queues.longEvents, now);
       case 4:
         return this.#beginLong(queues, queues.longWrites, now);
+      case 5:
+        return this.#growOne(queues, now);
       default:
         return this.#startSome(queues, now);
     }
@@ -374,13 +394,26 @@ export class Scheduler {
   #wakeSome(queues: AccountQueues, now: number): number {
     const { account, watches, stepSize } = queues;
     if (watches.length === 0) return 0;
-    return watches.waitsFor(this.#hasBacklog(account), now) ? 0 : watches.resume(stepSize);
+    const hasBacklog = this.#hasBacklog(account);
+    if (watches.waitsFor(hasBacklog && this.#isAbove(ROOM.shortEvents), now)) return 0;
+    return watches.resume(hasBacklog ? 1 : stepSize);
+  }
+
+  #growOne({ account, parts }: AccountQueues, now: number): number {
+    if (parts.length === 0) return 0;
+    const isFull = this.#isAbove(ROOM.parts) ||
+      this.#isAbove(ROOM.ownParts, this.answers.heldBy(account));
+    return parts.waitsFor(isFull, now) ? 0 : parts.resume(1);
+  }
+
+  #isAbove(multiple: number, bytes = this.answers.used): boolean {
+    return bytes > multiple * this.answers.max;
   }
 
   /** The largest users of a nearly full pool wait, so that the others need not. */
   #hasBacklog(account: Account): boolean {
     const { answers } = this;
-    if (answers.used <= NEARLY_FULL * answers.max) return false;
+    if (!this.#isAbove(NEARLY_FULL)) return false;
     const held = answers.heldBy(account);
     return held > 0 && !answers.holdings.values().some((other) => other > 2 * held);
   }
@@ -391,7 +424,7 @@ export class Scheduler {
     const isOverdue = now >= longReadAt + LONG_READ_INTERVAL_MS;
     const hasRoom = paused.length < limits.longReadsMax * (isOverdue ? OVERDUE_FACTOR : 1);
     if (waiters.length === 0 || !hasRoom) return 0;
-    const isFull = this.#hasBacklog(account) || this.answers.used > this.answers.max ||
+    const isFull = this.#hasBacklog(account) || this.#isAbove(ROOM.longAnswers) ||
       !this.#hasMemoryForWork(queues);
     if (waiters.waitsFor(isFull, now)) return 0;
     queues.longReadAt = now;

@@ -10,8 +10,10 @@ import {
   visitFootprint,
 } from "../../../state/kv/mod.ts";
 
-/** A range with more items counts as the most that a transaction can read. */
+/** A long range with more items counts as the most that a transaction can read. */
 const EXAMINED_ITEMS_MAX = 16;
+/** What an item costs besides its key and value. So a range of a few hundred is always long. */
+const ITEM_BYTES = 128;
 
 /** A write that touches this much has all the room of its caller, so more need not be counted. */
 const STORED_BYTES_MAX = limits.writeBytesMax / 2;
@@ -30,8 +32,9 @@ export function storedBytesIn(
   if (keys instanceof Uint8Array) return state.find(keys)?.length ?? 0;
   let [count, bytes] = [0, 0];
   for (const { key, length } of state.range(keys, reverse)) {
-    if (++count > EXAMINED_ITEMS_MAX) return limits.transactionResultBytesMax;
-    bytes += key.length + length;
+    bytes += ITEM_BYTES + key.length + length;
+    const isLong = ++count > EXAMINED_ITEMS_MAX && bytes >= limits.longReadBytes;
+    if (isLong) return limits.transactionResultBytesMax;
     if (count === limit) break;
   }
   return bytes;

@@ -167,7 +167,7 @@ Deno.test("a caller without any permission writes nothing to the log by any oper
 
 Deno.test("a short page of a long range does not wait for its caller's unsent answers", async () => {
   const { clock, service } = await setUp();
-  for (let count = 0; count < 20; count++) {
+  for (let count = 0; count < 300; count++) {
     valueOf(await service.put(SOLO, item(`${SOLO.prefix}${count}`)));
   }
   service.scheduler.answers.add("unread", 2 * limits.unsentBytesMax);
@@ -181,7 +181,7 @@ Deno.test("a short page of a long range does not wait for its caller's unsent an
 
 Deno.test("a long delete whose turn comes after its timeout is refused, and deletes nothing", async () => {
   const { replica, clock, service } = await setUp();
-  for (let count = 0; count < 20; count++) {
+  for (let count = 0; count < 300; count++) {
     valueOf(await service.put(SOLO, item(`${SOLO.prefix}${count}`)));
   }
   service.scheduler.answers.add("unread", 2 * limits.unsentBytesMax);
@@ -194,6 +194,6 @@ Deno.test("a long delete whose turn comes after its timeout is refused, and dele
   const answer = await deleting;
   service.scheduler.answers.add("unread", -2 * limits.unsentBytesMax);
   await clock.advance(5_000);
-  assert.deepEqual([codeOf(answer), replica.state.size], ["overloaded", 20]);
+  assert.deepEqual([codeOf(answer), replica.state.size], ["overloaded", 300]);
   assert.equal(answer.ok || answer.error.effect, "none");
 });

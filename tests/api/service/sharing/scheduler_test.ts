@@ -178,6 +178,17 @@ Deno.test("Scheduler holds the long reads of a caller back until its answers are
   await world.assertIdle();
 });
 
+Deno.test("Scheduler sends short events of a caller whose long answers are unread", async () => {
+  const world = new World();
+  const woken: number[] = [];
+  for (const share of [1, 0.5]) {
+    world.scheduler.answers.add("ann", share * limits.unsentBytesMax);
+    world.scheduler.turnsOf("ann").wake(() => woken.push(share));
+    await world.clock.advance(100);
+  }
+  assert.deepEqual(woken, [1]);
+});
+
 Deno.test("Scheduler lets a long read through now and then, however long answers stay", async () => {
   const world = new World();
   world.scheduler.answers.add("ann", 2 * limits.unsentBytesMax);
