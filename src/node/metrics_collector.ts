@@ -329,6 +329,7 @@ export class NodeMetricsCollector {
         items: kv.sizeBytes - kv.unusedBytes,
         unused: kv.unusedBytes,
         tables: kv.tableBytes,
+        requests: kv.uncountedBytes,
         history: kv.history.memoryBytes,
         views: kv.viewBytes,
         log: raft.logBytes,

@@ -144,3 +144,12 @@ Deno.test("the status leaves out memory that the kernel can drop, so the doctor 
   await cluster.clock.advance(60_000);
   assert.equal(cluster.node("n1").metrics().status.residentBytes, 300);
 });
+
+Deno.test("Node.metrics() counts the memory of remembered requests", async () => {
+  const cluster = await SimCluster.started({ nodes: 1 });
+  const node = cluster.node("n1");
+  const before = node.metrics().memory.requests;
+  const command = { checks: [], mutations: [{ kind: "delete", key: utf8("k") }] } as const;
+  await cluster.wait(node.execute({ ...command, request: "once" }, cluster.clock.now() + 5_000));
+  assert.ok(node.metrics().memory.requests > before);
+});

@@ -87,6 +87,7 @@ export function fakeMetrics(status: NodeStatus): NodeMetrics {
       items: 86,
       unused: 87,
       history: 88,
+      requests: 97,
       views: 90,
       log: 89,
       cache: 9_113,

@@ -412,7 +412,7 @@ function processFamilies(metrics: NodeMetrics): Family[] {
     ),
     gauge(
       "keva_memory_bytes",
-      "Memory by use. `items`: keys; `unused`: between them; `tables`: their metadata and indexes; `views`: old items, as for a snapshot; `cache`, `unwritten`: values; `history`, `log`: their latest parts.",
+      "Memory by use. `items`: keys; `unused`: between them; `tables`: their metadata and indexes; `requests`: idempotency keys, leases and records; `views`: old items, as for a snapshot; `cache`, `unwritten`: values; `history`, `log`: their latest parts.",
       Object.entries(memory).map(([part, value]) => ({ labels: { part }, value })),
     ),
     gauge("process_heap_bytes", "Memory that JavaScript objects take.", process.heapBytes),

@@ -324,12 +324,21 @@ export type NodeMetrics = {
   readonly values: ValueMetrics;
   /**
    * Bytes in memory, by use. `items` excludes values, and `unused` is free space between items.
-   * `tables` is their metadata and indexes. `views` is old items kept for snapshots and backups.
+   * `tables` is their metadata and indexes. `requests` is idempotency keys, leases and records.
+   * `views` is old items kept for snapshots and backups.
    * `unwritten` is data that has yet to reach the value files.
    */
   readonly memory: Readonly<
     Record<
-      "items" | "unused" | "tables" | "history" | "views" | "log" | "cache" | "unwritten",
+      | "items"
+      | "unused"
+      | "tables"
+      | "requests"
+      | "history"
+      | "views"
+      | "log"
+      | "cache"
+      | "unwritten",
       number
     >
   >;
