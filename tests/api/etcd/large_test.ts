@@ -93,6 +93,16 @@ etcdTest("ranges that end in long values wait for room", {
   for (const [answer] of await readSideBySide(calls)) assert.equal(answer?.kvs.length, 1_102);
 });
 
+etcdTest("sorted ranges do not wait for the room that their own keys take", {
+  budget: { unsentBytesMax: 2_100_000 },
+}, async (etcd, harness) => {
+  fill(harness, 5_999, 300);
+  harness.replica.store("d/a", new Uint8Array(400_000));
+  const sorted = { ...DIRECTORY, sort_order: 1, sort_target: 3 };
+  const calls = [1, 2].map(() => etcd.open("KV/Range").send(sorted).endRequest().allow(1e7));
+  for (const call of calls) assert.equal((await call.take(1_000))[0]?.kvs.length, 6_000);
+});
+
 etcdTest("a revision that ends in long values waits for room", {
   budget: { unsentBytesMax: 3_000_000 },
 }, async (etcd, harness) => {

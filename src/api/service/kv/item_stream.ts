@@ -24,18 +24,26 @@ type Source = readonly StoredItem[] | (() => AsyncIterable<readonly StoredItem[]
 /** The memory of an item that was found, besides its key and value. */
 const FOUND_ITEM_BYTES = 200;
 
-/** The values that a stream has in memory: those of its present part. */
-export class HeldValues {
-  bytes = 0;
+/** The memory that a stream holds. */
+export class HeldBytes {
+  /** What it keeps from one part to the next. */
+  kept: number;
+  /** The values of its present part. */
+  values = 0;
+
+  constructor(kept: number) {
+    this.kept = kept;
+  }
+
+  readonly total = (): number => this.kept + this.values;
 
   /** Call it before the next part is read. Only a part that is clearly longer waits for room. */
-  readonly replace = async (bytes: number, turns: Turns): Promise<void> => {
-    if (bytes > this.bytes + limits.longReadBytes) {
-      // Otherwise streams that wait could take all the room that they wait for.
-      this.bytes = 0;
-      await turns.awaitRoom();
+  readonly nextPart = async (bytes: number, turns: Turns): Promise<void> => {
+    if (bytes > this.values + limits.longReadBytes) {
+      this.values = 0;
+      await turns.awaitRoom(this.kept);
     }
-    this.bytes = bytes;
+    this.values = bytes;
   };
 }
 
@@ -43,24 +51,22 @@ export class HeldValues {
 export function streamOf(source: Source, reader: RangeReader, hasValues = true): ItemStream {
   const isKept = typeof source !== "function";
   const keptBytes = isKept ? foundBytesOf(source) : 0;
-  const values = new HeldValues();
-  let pageBytes = keptBytes;
+  const held = new HeldBytes(keptBytes);
   async function* read({ onlyMeasures } = { onlyMeasures: false }): ReturnType<ItemStream> {
     for await (const page of isKept ? [source] : source()) {
       if (page === null) return yield null;
-      pageBytes = foundBytesOf(page);
+      held.kept = foundBytesOf(page);
       if (!hasValues || onlyMeasures) yield page.map(hasValues ? withZeros : keyOnly);
       else {
-        for await (const part of reader.loadParts(page, values.replace)) {
+        for await (const part of reader.loadParts(page, held.nextPart)) {
           if (part === null) return yield null;
           yield part;
         }
       }
     }
-    [pageBytes, values.bytes] = [keptBytes, 0];
+    [held.kept, held.values] = [keptBytes, 0];
   }
-  const heldBytes = () => pageBytes + values.bytes;
-  return Object.assign(read, { failure: () => reader.failure, heldBytes });
+  return Object.assign(read, { failure: () => reader.failure, heldBytes: held.total });
 }
 
 export function keyOnly(stored: StoredItem): KeyValue {

@@ -26,8 +26,8 @@ export type Turns = {
   readonly pause: () => Promise<void>;
   /** Waits before a read whose answer may be long, so that only a few are built at a time. */
   readonly beginLongRead: () => Promise<void>;
-  /** Waits before an answer that has begun reads a part that is longer than its last one. */
-  readonly awaitRoom: () => Promise<void>;
+  /** Waits before an answer reads a longer part than its last. It holds `keptBytes` meanwhile. */
+  readonly awaitRoom: (keptBytes: number) => Promise<void>;
   /** Calls `resume` when a watch has its turn. With `isLong`, it waits like a long read. */
   readonly wake: (resume: () => void, isLong?: boolean) => void;
   /** Calls `resume` when a write whose result may be long has its turn. */
@@ -173,6 +173,8 @@ export class Scheduler {
   readonly #throttle: Throttle;
   /** The time used by the account that ran last. An account that was idle gets no credit. */
   #spentMsMin = 0;
+  /** The part of `answers` that belongs to answers which wait for room. */
+  #keptBytes = 0;
   #isRunning = false;
   /** Whether sockets must be polled before the next step, because somebody has worked long. */
   #isSliceOver = false;
@@ -203,7 +205,11 @@ export class Scheduler {
     return {
       pause: () => wait("paused"),
       beginLongRead: () => wait("longReads"),
-      awaitRoom: () => wait("parts"),
+      awaitRoom: async (keptBytes) => {
+        this.#keptBytes += keptBytes;
+        await wait("parts");
+        this.#keptBytes -= keptBytes;
+      },
       wake: (resume, isLong) => this.#enqueue(account, isLong ? "longEvents" : "watches", resume),
       beginLongWrite: (resume) => this.#enqueue(account, "longWrites", resume),
       awaitDisk: (read, bytes) => this.#awaitDisk(account, read, bytes),
@@ -403,7 +409,9 @@ export class Scheduler {
     if (parts.length === 0) return 0;
     const isFull = this.#isAbove(ROOM.parts) ||
       this.#isAbove(ROOM.ownParts, this.answers.heldBy(account));
-    return parts.waitsFor(isFull, now) ? 0 : parts.resume(1);
+    // If those that wait have taken the room themselves, only they can free it.
+    const freesUp = this.#isAbove(1 - NEARLY_FULL, this.answers.used - this.#keptBytes);
+    return parts.waitsFor(isFull && freesUp, now) ? 0 : parts.resume(1);
   }
 
   #isAbove(multiple: number, bytes = this.answers.used): boolean {

@@ -3,7 +3,7 @@
 import { limits } from "../../../base/mod.ts";
 import type { Change, KvState, LongEntry } from "../../../state/kv/mod.ts";
 import { UNREADABLE_HISTORY } from "../errors.ts";
-import { HeldValues, type ItemStream, withZeros } from "../kv/item_stream.ts";
+import { HeldBytes, type ItemStream, withZeros } from "../kv/item_stream.ts";
 import type { Turns } from "../sharing/scheduler.ts";
 
 export type ChangeStream = ItemStream<Change>;
@@ -18,7 +18,7 @@ type Options = {
 
 export function changeStreamOf(long: LongEntry, options: Options): ChangeStream {
   const { state, turns, wantsPrevious, isWanted } = options;
-  const values = new HeldValues();
+  const held = new HeldBytes(limits.watchBytesPerTurnMax);
   async function* read({ onlyMeasures } = { onlyMeasures: false }): ReturnType<ChangeStream> {
     for await (const all of long.pages()) {
       if (all === null) return yield null;
@@ -39,13 +39,12 @@ export function changeStreamOf(long: LongEntry, options: Options): ChangeStream 
           sum + (item?.value.length ?? 0) + (previous?.value.length ?? 0),
         0,
       );
-      await values.replace(bytes, turns);
+      await held.nextPart(bytes, turns);
       const loading = Promise.resolve(state.changes.load(page, wantsPrevious));
       const loaded = await turns.awaitDisk(loading, bytes);
       yield loaded;
       if (loaded === null) return;
     }
   }
-  const heldBytes = () => limits.watchBytesPerTurnMax + values.bytes;
-  return Object.assign(read, { failure: () => UNREADABLE_HISTORY, heldBytes });
+  return Object.assign(read, { failure: () => UNREADABLE_HISTORY, heldBytes: held.total });
 }
