@@ -1,7 +1,6 @@
 /** `KevaClient`, with the methods for data: keys, watches, leases and locks. */
 
 import { utf8 } from "../base/mod.ts";
-import { isJsonType, STRING_TYPE, typedJson } from "../model/mod.ts";
 import { warnOnConsole } from "./callbacks.ts";
 import type { Credentials } from "./transport/credentials.ts";
 import { pause } from "./deadline.ts";
@@ -89,7 +88,7 @@ import { checked, undefinedOption } from "./options.ts";
 import { LiveValue } from "./helpers/live.ts";
 import { KeptKey } from "./helpers/registration.ts";
 import { Updater } from "./helpers/update.ts";
-import { bodyOf, JSON_TYPE, jsonOf, jsonText, notJson, readable } from "./encoding/values.ts";
+import { bodyOf, JSON_TYPE, jsonText, readable } from "./encoding/values.ts";
 import { runLocked } from "./helpers/with_lock.ts";
 import { randomKey } from "./transport/idempotency_key.ts";
 import { Administration } from "./administration.ts";
@@ -223,16 +222,7 @@ export class KevaClient extends Administration {
   /** Like {@link get}, with the value parsed as JSON. */
   async getJson<T = unknown>(key: Bytes, options: GetOptions = {}): Promise<JsonItem<T> | null> {
     const item = await this.get(key, options);
-    if (item === null) return null;
-    if (item.contentType === STRING_TYPE) return { ...item, value: jsonOf(item) as T };
-    try {
-      // Callers expect only numbers, whereas `json()` makes a bigint of a large integer.
-      const text = new TextDecoder("utf-8", { fatal: true }).decode(item.value);
-      const json = isJsonType(item.contentType) ? text : typedJson(text, item.contentType);
-      return { ...item, value: JSON.parse(json ?? text) as T };
-    } catch (cause) {
-      throw notJson("the value under this key is not JSON", "Read it with get().", cause);
-    }
+    return item && { ...item, value: item.json<T>() };
   }
 
   /** Stores a value as JSON. */

@@ -31,6 +31,14 @@ export class NameTree<T> {
     return member instanceof NameTree && member.members.size === 0 ? member.#placeholder : member;
   }
 
+  /** Whether `name` has a value, so that the names under it cannot be nested. */
+  displaces(name: string): boolean {
+    const head = this.#folderOf(name) ?? name;
+    const member = this.members.get(head);
+    if (member instanceof NameTree) return member.displaces(name.slice(head.length + 1));
+    return head === name && (member?.beside?.size ?? 0) > 0;
+  }
+
   set(name: string, value: T): void {
     const head = this.#folderOf(name);
     if (head !== undefined) {

@@ -29,16 +29,22 @@ export function growthOf(key: Uint8Array, from: Sized, to: Sized): Growth {
   return { key, bytes, keyBytes: bytes - (to?.bytes ?? 0) + (from?.bytes ?? 0) };
 }
 
-/** A quota that the writes would exceed. A node accepts writes that add nothing to a full one. */
+/**
+ * A quota that the writes would exceed: in the end, or with `oneByOne` at any time. A node accepts
+ * writes that add nothing to a full one.
+ */
 export function exceededQuotaOf(
   writes: readonly Growth[],
   quotas: readonly QuotaRoom[] = [],
+  { oneByOne = false } = {},
 ): { prefix: Uint8Array; lackingBytes: number; isOfKeys: boolean } | undefined {
   for (const { prefix64, freeBytes, freeKeyBytes = Infinity } of quotas) {
     const prefix = Uint8Array.fromBase64(prefix64);
     const within = writes.filter(({ key }) => hasPrefix(key, prefix));
     for (const [part, free] of [["bytes", freeBytes], ["keyBytes", freeKeyBytes]] as const) {
-      const grown = within.reduce((sum, one) => sum + one[part], 0);
+      let [sum, peak] = [0, 0];
+      for (const one of within) peak = Math.max(peak, sum += one[part]);
+      const grown = oneByOne ? peak : sum;
       if (grown <= Math.max(0, free)) continue;
       return { prefix, lackingBytes: grown - free, isOfKeys: part === "keyBytes" };
     }

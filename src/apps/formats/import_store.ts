@@ -108,7 +108,7 @@ async function storePart(
 /** Deletions go last, so that a renamed key is never missing, unless a quota needs their space. */
 function* partsOf(changes: readonly Change[], quotas: Quotas): Generator<Change[]> {
   const bytesOf = (change: Change) => growthBy(change).bytes;
-  const isTight = exceededQuota(growingOf(changes), quotas) !== undefined;
+  const isTight = exceededQuota(changes.filter((one) => bytesOf(one) > 0), quotas) !== undefined;
   const rank = isTight ? bytesOf : ({ item }: Change) => item ? 0 : 1;
   let [part, bytes]: [Change[], number] = [[], 0];
   for (const change of changes.toSorted((a, b) => rank(a) - rank(b))) {
@@ -123,16 +123,12 @@ function* partsOf(changes: readonly Change[], quotas: Quotas): Generator<Change[
   yield part;
 }
 
-/** If these are stored first, no other change has made room for them yet. */
-export function growingOf(changes: readonly Change[]): Change[] {
-  return changes.filter((one) => growthBy(one).bytes > 0);
-}
-
 export function exceededQuota(
   changes: readonly Change[],
   quotas: Quotas,
+  how?: { readonly oneByOne: boolean },
 ): ReturnType<typeof exceededQuotaOf> {
-  return exceededQuotaOf(changes.map(growthBy), quotas);
+  return exceededQuotaOf(changes.map(growthBy), quotas, how);
 }
 
 function growthBy({ key, item, exists, replacedBytes = 0, replacedType = "" }: Change): Growth {

@@ -12,13 +12,7 @@ export { ImportItemParser, ITEM_ENCODINGS, type ItemEncoding } from "./foreign_i
 export { type Format, formatNamed, formatOfFile, FORMATS } from "./format_names.ts";
 export { type Change, compare, type ImportSource, type SourceItem } from "./import_changes.ts";
 export { clashesOf } from "./import_clashes.ts";
-export {
-  checkFitsOneRevision,
-  exceededQuota,
-  growingOf,
-  needsParts,
-  store,
-} from "./import_store.ts";
+export { checkFitsOneRevision, exceededQuota, needsParts, store } from "./import_store.ts";
 export { ItemImporter } from "./item_importer.ts";
 export { type ExportedItem, formatItem, ITEM_LINE_BYTES_MAX } from "./item_line.ts";
 export { type ItemSink, openSink, type SinkOptions } from "./item_sink.ts";

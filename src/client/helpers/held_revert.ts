@@ -202,9 +202,14 @@ export class HeldRevert {
 }
 
 /** Unlike `get`, this shows when an item has no content type. */
-export async function presentItem(client: RevertCalls, key: Uint8Array): Promise<Version | null> {
-  const [first] = await Array.fromAsync(client.list({ prefix: key, limit: 1, values: true }));
-  return first?.key.length === key.length ? first : null;
+export async function presentItem(
+  client: RevertCalls,
+  key: Uint8Array,
+  { signal }: Pick<Options, "signal"> = {},
+): Promise<Version | null> {
+  const first = { prefix: key, limit: 1, values: true, ...signal && { signal } };
+  const [item] = await Array.fromAsync(client.list(first));
+  return item?.key.length === key.length ? item : null;
 }
 
 function fitsOneTransaction(writes: readonly Write[]): boolean {

@@ -44,7 +44,8 @@ async function copyOf(client: RevertCalls, send: Send, options: Options): Promis
     if (action !== "write" && action !== "overwrite") continue;
     cost.add(one);
     if (!cost.fitsMemory) throw tooLarge();
-    await copy.held.add(one, action === "write" ? one.after : await presentItem(client, one.key));
+    const present = action === "write" ? one.after : await presentItem(client, one.key, options);
+    await copy.held.add(one, present);
   }
   return copy;
 }

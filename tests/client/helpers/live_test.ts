@@ -57,6 +57,20 @@ Deno.test("a live object nests names, keeps types, and leaves out locks", () =>
     assert.deepEqual((await keva.live({ key: "s/db/hosts" })).value, [1, null]);
   }));
 
+Deno.test("a value under the name of a section does not hide it from a live object", () =>
+  withCluster(async (cluster) => {
+    await using keva = clientOf(cluster);
+    await keva.txn({ then: [put("s/app/db/host", "h"), put("s/app/db/pool", "5")] });
+    const live = await keva.live({ prefix: "s/", onError() {} });
+    await keva.putJson("s/app/db", { pool: 9 });
+    await until("the error", () => live.error);
+    assert.match(`${live.error?.message}`, /s.app.db would hide the keys under it/);
+    assert.deepEqual(live.value, { app: { db: { host: "h", pool: "5" } } });
+    const { revision } = await keva.txn({ then: [{ op: "delete-range", prefix: "s/app/db/" }] });
+    await until("the change", () => live.revision === revision);
+    assert.deepEqual([live.value, live.error], [{ app: { db: { pool: 9 } } }, undefined]);
+  }));
+
 Deno.test("a live object changes once for each transaction", () =>
   withLimits(
     { watchChangesPerTurnMax: 3, watchProgressIntervalMs: 600_000 },

@@ -25,7 +25,6 @@ import {
   type ExportedItem,
   type Format,
   formatOfFile,
-  growingOf,
   ImportItemParser,
   type ImportSource,
   ITEM_ENCODINGS,
@@ -299,7 +298,8 @@ async function importChanges(
   }
   checkStorable(changes, plan);
   // Lines of JSON are stored as they come, and not in the order that suits a quota.
-  checkQuotas(options.folder ? growingOf(changes) : changes, { quotas, prefix });
+  const oneByOne = options.folder !== undefined;
+  checkQuotas(oneByOne ? inOrderOf(source, changes) : changes, { quotas, prefix, oneByOne });
   if (!inParts) checkFitsOneRevision(difference);
   if (losses !== undefined) {
     for (const text of await clashesOf(client, difference, prefix)) losses.add(text);
@@ -361,11 +361,20 @@ function checkStorable(
   }
 }
 
+function inOrderOf({ items }: ImportSource, changes: readonly Change[]): Change[] {
+  const byKey = new Map(changes.map((change) => [change.item?.key, change]));
+  return items.flatMap(({ key }) => byKey.get(key) ?? []);
+}
+
 function checkQuotas(
   changes: readonly Change[],
-  { quotas, prefix }: { readonly quotas: UndoPlan["quotas"]; readonly prefix: Uint8Array },
+  { quotas, prefix, oneByOne }: {
+    readonly quotas: UndoPlan["quotas"];
+    readonly prefix: Uint8Array;
+    readonly oneByOne: boolean;
+  },
 ): void {
-  const exceeded = exceededQuota(changes, quotas);
+  const exceeded = exceededQuota(changes, quotas, { oneByOne });
   if (exceeded === undefined) return;
   const part = exceeded.prefix.length > prefix.length ? ` of ${printedKey(exceeded.prefix)}` : "";
   const quota = exceeded.isOfKeys ? "the quota for keys" : `the quota${part}`;

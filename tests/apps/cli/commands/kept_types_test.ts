@@ -88,6 +88,11 @@ test("a string stays a string for readers of JSON, whatever text replaces it", a
   }
 });
 
+test("getJson rounds no integer", async (t) => {
+  await t.keva("import --prefix p --format yaml", { stdin: "id: 1234567890123456789" });
+  assert.equal((await t.client.getJson("p/id"))?.value, 1234567890123456789n);
+});
+
 test("a date stays a date, and no export has a day that does not exist", async (t) => {
   await t.keva("import --prefix p --format toml", { stdin: "a = 2027-03-31" });
   const exported = async () => parseToml((await t.keva("export p --format toml")).stdout)["a"];

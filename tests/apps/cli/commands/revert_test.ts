@@ -609,6 +609,8 @@ Deno.test("the dry run of items counts on no room that a later line makes", () =
     await client.setQuota("q/", 3_000);
     const stdin = [{ key: "q/a", value: "v".repeat(2_000) }, { key: "q/b", value: "v" }]
       .map((item) => JSON.stringify(item)).join("\n");
+    const reversed = { stdin: stdin.split("\n").reverse().join("\n") };
+    assert.equal((await keva("import --encoding text --dry-run", reversed)).exit, 0);
     for (const flag of ["--dry-run", "--parallel 1"]) {
       assert.match((await keva(`import --encoding text ${flag}`, { stdin })).stderr, /quota/);
     }
