@@ -61,7 +61,7 @@ Deno.test("a value under the name of a section does not hide it from a live obje
   withCluster(async (cluster) => {
     await using keva = clientOf(cluster);
     await keva.txn({ then: [put("s/app/db/host", "h"), put("s/app/db/pool", "5")] });
-    const live = await keva.live({ prefix: "s/", onError() {} });
+    const live = await keva.live("s/", { onError() {} });
     await keva.putJson("s/app/db", { pool: 9 });
     await until("the error", () => live.error);
     assert.match(`${live.error?.message}`, /s.app.db would hide the keys under it/);
