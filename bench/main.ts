@@ -59,7 +59,9 @@ function timeoutMs({ plan, experiments, targets }: Options): number {
 
 /** Leaves out etcd if it is not available, unless the user named it. */
 async function kindsOf({ targets, targetsNamed, against }: Options): Promise<TargetKind[]> {
-  if (against !== undefined) return [await kevaKind(), await kevaKind("other", against)];
+  if (against !== undefined) {
+    return [await kevaKind(), await kevaKind("other", Deno.realPathSync(against))];
+  }
   const kinds: TargetKind[] = [];
   if (targets.includes("keva")) kinds.push(await kevaKind());
   if (targets.includes("etcd")) {
