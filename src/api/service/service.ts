@@ -306,6 +306,7 @@ export class Service {
     return this.#replica.budget;
   }
 
+  /** The memory that connections may use beyond their share. */
   get spareBytes(): number {
     return unusedByKeys(this.budget, this.#replica.state.usedKeyBytes);
   }

@@ -71,7 +71,7 @@ export class HeldRevert {
     return this.#partAt(0).length < this.#writes.length;
   }
 
-  /** Plans to give a key the item `before`. `present` differs from `after` if it has changed again. */
+  /** Plans to give a key the item `before`. Pass `present` if the key has changed again since `after`. */
   async add({ key, before, after, againAt }: Difference, present = after): Promise<void> {
     const value = before?.value ?? EMPTY;
     const read = await this.#keep?.(value);
@@ -132,7 +132,7 @@ export class HeldRevert {
     return done;
   }
 
-  /** Throws what the node would. That would refuse only a later part, and leave keys half reverted. */
+  /** Checks permissions and quotas for all parts. The node would notice only half way through. */
   async check(client: RevertCalls, { prefix, signal, timeoutMs }: Options): Promise<void> {
     const call = { ...signal && { signal }, ...timeoutMs && { timeoutMs } };
     const { write } = await client.permissions(call);
@@ -207,8 +207,8 @@ export async function presentItem(
   key: Uint8Array,
   { signal }: Pick<Options, "signal"> = {},
 ): Promise<Version | null> {
-  const first = { prefix: key, limit: 1, values: true, ...signal && { signal } };
-  const [item] = await Array.fromAsync(client.list(first));
+  const query = { prefix: key, limit: 1, values: true, ...signal && { signal } };
+  const [item] = await Array.fromAsync(client.list(query));
   return item?.key.length === key.length ? item : null;
 }
 

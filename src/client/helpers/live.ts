@@ -36,7 +36,7 @@ export class LiveValue<T> implements Live<T> {
   #tree = new NameTree(isPlaceholder);
   /** The names whose values cannot be parsed. */
   readonly #broken = new Map<string, KevaError>();
-  /** The names that have got a value while they were folders. */
+  /** The names of sections to which somebody has written a value. */
   readonly #displacing = new Set<string>();
   /** The numbers of the latest calls of `onChange`. */
   readonly #calls = { begun: 0, ended: 0 };

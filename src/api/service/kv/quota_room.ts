@@ -13,7 +13,7 @@ export function quotaRooms(
   prefix: Uint8Array,
 ): QuotaRoom[] {
   const { state } = replica;
-  // A nearly empty cluster stores no quota yet, but a large import would soon meet it.
+  // A nearly empty cluster has stored no quota yet, so this node's own counts too.
   const { status } = replica.metrics();
   const quotaBytes = Math.min(state.quotaBytes, status.ownQuotaBytes ?? Infinity);
   const freeKeyBytes = Math.min(state.keyQuotaBytes, status.ownKeyQuotaBytes ?? Infinity) -

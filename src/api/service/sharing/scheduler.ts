@@ -70,8 +70,8 @@ const STEP_MS_MIN = 0.01;
 /** With more of the pool of answers in use, its largest users begin no long answer. */
 export const NEARLY_FULL = 3 / 4;
 /**
- * The multiples of that pool up to which other work goes on. Each is higher than the one before, so
- * that what has filled the pool cannot block it. All leave room below `ANSWERS_MULTIPLE_MAX`.
+ * How full the pool of answers may be before each further kind of work waits, as a multiple of its
+ * limit. The levels rise, so that one kind cannot block the next. All are below `ANSWERS_MULTIPLE_MAX`.
  */
 const ROOM = {
   /** Longer parts of answers that have begun, counting only what their own account holds. */
@@ -80,8 +80,11 @@ const ROOM = {
   shortEvents: 1.2,
   /** Long answers of the other users. */
   longAnswers: 1.25,
+  /** Longer parts, counting what all accounts hold. */
   parts: 1.5,
 };
+/** While the answers that are being sent hold less of the pool, waiting for them frees too little. */
+const SENDING_SHARE_MIN = 1 / 4;
 const QUEUES = 7;
 const IDLE_QUEUES_MIN = 256;
 
@@ -409,8 +412,7 @@ export class Scheduler {
     if (parts.length === 0) return 0;
     const isFull = this.#isAbove(ROOM.parts) ||
       this.#isAbove(ROOM.ownParts, this.answers.heldBy(account));
-    // If those that wait have taken the room themselves, only they can free it.
-    const freesUp = this.#isAbove(1 - NEARLY_FULL, this.answers.used - this.#keptBytes);
+    const freesUp = this.#isAbove(SENDING_SHARE_MIN, this.answers.used - this.#keptBytes);
     return parts.waitsFor(isFull && freesUp, now) ? 0 : parts.resume(1);
   }
 

@@ -12,7 +12,7 @@ import {
 
 /** A long range with more items counts as the most that a transaction can read. */
 const EXAMINED_ITEMS_MAX = 16;
-/** What an item costs besides its key and value. So a range of a few hundred is always long. */
+/** The cost of an item besides its key and value. It ends the count after a few hundred tiny items. */
 const ITEM_BYTES = 128;
 
 /** A write that touches this much has all the room of its caller, so more need not be counted. */

@@ -270,7 +270,7 @@ async function importChanges(
   source: ImportSource,
   options: ImportOptions & NamedCluster & {
     readonly under: Uint8Array;
-    /** Only for lines of JSON: their folder. A caller learns only the quotas around its keys. */
+    /** The folder that lines of JSON share. A narrow token sees no quotas for the empty prefix. */
     readonly folder?: Uint8Array | undefined;
     readonly losses?: Losses;
   },
