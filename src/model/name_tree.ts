@@ -31,12 +31,9 @@ export class NameTree<T> {
     return member instanceof NameTree && member.members.size === 0 ? member.#placeholder : member;
   }
 
-  /** Whether `name` has a value, so that the names under it cannot be nested. */
-  displaces(name: string): boolean {
-    const head = this.#folderOf(name) ?? name;
-    const member = this.members.get(head);
-    if (member instanceof NameTree) return member.displaces(name.slice(head.length + 1));
-    return head === name && (member?.beside?.size ?? 0) > 0;
+  /** The member whose value keeps the member `name` from being nested. */
+  hiderOf(name: string): string | undefined {
+    return this.members.has(name) ? this.#folderOf(name) : undefined;
   }
 
   set(name: string, value: T): void {

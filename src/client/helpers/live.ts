@@ -4,7 +4,7 @@
  * Invariant: `value` is the state of the keys at `revision`, and has passed the schema.
  */
 
-import { concat, fromUtf8, printedKey, unlessAborted, utf8 } from "../../base/mod.ts";
+import { fromUtf8, printedKey, unlessAborted } from "../../base/mod.ts";
 import { asFolder, isLockKey, NameTree } from "../../model/mod.ts";
 import { notify, warnOnConsole } from "../callbacks.ts";
 import { pause } from "../deadline.ts";
@@ -13,7 +13,7 @@ import { frozen, snapshotOf } from "./live_snapshots.ts";
 import { checkSchema, isSameOutput, validate } from "../encoding/schema.ts";
 import { type Batch, followTransactions, type KeyChange } from "./transactions.ts";
 import type { KeyCalls, Live, LiveOptions } from "../types.ts";
-import { invalidValue, settingOf } from "../encoding/values.ts";
+import { settingOf } from "../encoding/values.ts";
 import type { WatchClient } from "./wake_ups.ts";
 import { typeNameOf } from "../encoding/key_target.ts";
 
@@ -36,8 +36,6 @@ export class LiveValue<T> implements Live<T> {
   #tree = new NameTree(isPlaceholder);
   /** The names whose values cannot be parsed. */
   readonly #broken = new Map<string, KevaError>();
-  /** The names of sections to which somebody has written a value. */
-  readonly #displacing = new Set<string>();
   /** The numbers of the latest calls of `onChange`. */
   readonly #calls = { begun: 0, ended: 0 };
   #invalid: KevaError | undefined;
@@ -102,7 +100,7 @@ export class LiveValue<T> implements Live<T> {
       this.#broken.clear();
     }
     this.#outage = undefined;
-    const changed = changes.filter((change) => this.#store(change, isAll));
+    const changed = changes.filter((change) => this.#store(change));
     if (changed.length === 0 && !isAll) return;
     try {
       const [before, value] = [this.value, await this.#output()];
@@ -126,7 +124,7 @@ export class LiveValue<T> implements Live<T> {
   }
 
   /** Returns whether the change concerns the object. Locks and binary keys are not part of it. */
-  #store(change: KeyChange, isAll: boolean): boolean {
+  #store(change: KeyChange): boolean {
     const name = fromUtf8(change.key.subarray(this.#prefix.length));
     if (!name.ok) return false;
     const wasBroken = this.#broken.delete(name.value);
@@ -134,9 +132,7 @@ export class LiveValue<T> implements Live<T> {
       return this.#tree.delete(name.value) || wasBroken;
     }
     try {
-      const isKnown = isAll || this.#tree.displaces(name.value);
       this.#tree.set(name.value, frozen(settingOf(change)));
-      if (!isKnown && this.#tree.displaces(name.value)) this.#displacing.add(name.value);
     } catch (error) {
       this.#broken.set(name.value, error as KevaError);
     }
@@ -145,9 +141,8 @@ export class LiveValue<T> implements Live<T> {
 
   async #output(): Promise<T> {
     const { isKey, schema } = this.#options;
-    const object = snapshotOf(this.#tree);
+    const object = snapshotOf(this.#tree, new TextDecoder().decode(this.#prefix));
     for (const error of this.#broken.values()) throw error;
-    this.#checkNoneDisplaced();
     const input = isKey ? Reflect.get(object, "") : object;
     return schema
       ? await validate(schema, input, {
@@ -155,20 +150,6 @@ export class LiveValue<T> implements Live<T> {
         signal: this.#ended.signal,
       })
       : input;
-  }
-
-  /** The program would lose all settings of a section at once, although their keys still exist. */
-  #checkNoneDisplaced(): void {
-    for (const name of this.#displacing) {
-      if (this.#tree.displaces(name)) {
-        const key = printedKey(concat([this.#prefix, utf8(name)]));
-        throw invalidValue(
-          `the key ${key} would hide the keys under it`,
-          "Delete it, and write to those keys.",
-        );
-      }
-      this.#displacing.delete(name);
-    }
   }
 
   /** An empty folder at the start may be a key that was meant. */

@@ -3,7 +3,9 @@
  * before it, so a change costs only the folders on its path, and an earlier object stays as it was.
  */
 
+import { printedKey, utf8 } from "../../base/mod.ts";
 import { NameTree } from "../../model/mod.ts";
+import { invalidValue } from "../encoding/values.ts";
 
 /** Copying a folder with more names would be slow, so it becomes a proxy for many small maps. */
 const PLAIN_NAMES_MAX = 2_000;
@@ -13,16 +15,25 @@ type Buckets = readonly (ReadonlyMap<string, unknown> | undefined)[];
 
 const latest = new WeakMap<NameTree<unknown>, { object: object; buckets: Buckets | undefined }>();
 
-export function snapshotOf(folder: NameTree<unknown>): object {
+/** `path` is the prefix of the folder's keys, for messages. Throws if a name is a value and a folder. */
+export function snapshotOf(folder: NameTree<unknown>, path: string): object {
   const before = latest.get(folder);
   if (before && folder.changed.size === 0) return before.object;
+  for (const name of folder.changed) {
+    const hider = folder.hiderOf(name);
+    if (hider === undefined) continue;
+    throw invalidValue(
+      `the key ${printedKey(utf8(path + hider))} would hide the keys under it`,
+      "Delete it or them.",
+    );
+  }
   const buckets = folder.members.size > PLAIN_NAMES_MAX
-    ? nextBuckets(folder, before?.buckets)
+    ? nextBuckets(folder, path, before?.buckets)
     : undefined;
   // Unlike an assignment, `fromEntries` treats __proto__ as a name like any other.
   const object = buckets ? proxyOf(buckets) : Object.freeze(
     Object.fromEntries(
-      [...folder.members.keys()].sort().map((name) => [name, valueIn(folder, name)]),
+      [...folder.members.keys()].sort().map((name) => [name, valueIn(folder, path, name)]),
     ),
   );
   folder.changed.clear();
@@ -40,17 +51,21 @@ export function frozen<T>(root: T): T {
   return root;
 }
 
-function valueIn(folder: NameTree<unknown>, name: string): unknown {
+function valueIn(folder: NameTree<unknown>, path: string, name: string): unknown {
   const member = folder.get(name);
-  return member instanceof NameTree ? snapshotOf(member) : member?.value;
+  return member instanceof NameTree ? snapshotOf(member, `${path}${name}/`) : member?.value;
 }
 
-function nextBuckets(folder: NameTree<unknown>, before: Buckets | undefined): Buckets {
+function nextBuckets(
+  folder: NameTree<unknown>,
+  path: string,
+  before: Buckets | undefined,
+): Buckets {
   const buckets = [...before ?? new Array(BUCKETS)];
   for (const name of before ? folder.changed : folder.members.keys()) {
     const at = bucketOf(name);
     if (buckets[at] === before?.[at]) buckets[at] = new Map(buckets[at]);
-    if (folder.members.has(name)) buckets[at].set(name, valueIn(folder, name));
+    if (folder.members.has(name)) buckets[at].set(name, valueIn(folder, path, name));
     else buckets[at].delete(name);
   }
   return buckets;

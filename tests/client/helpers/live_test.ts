@@ -35,7 +35,7 @@ Deno.test("a live object nests names, keeps types, and leaves out locks", () =>
   withCluster(async (cluster) => {
     await using keva = clientOf(cluster);
     await keva.txn({
-      then: ["a", "a/b", "__proto__/x", "constructor", "db/port"].map((name) =>
+      then: ["a/b", "a/c", "__proto__/x", "constructor", "db/port"].map((name) =>
         put(`s/${name}`, "1")
       ),
     });
@@ -44,10 +44,10 @@ Deno.test("a live object nests names, keeps types, and leaves out locks", () =>
     const live = await keva.withLock("s/job", () => keva.live("s"));
     const first = live.value;
     const text =
-      '{"__proto__":{"x":"1"},"a":"1","a/b":"1","constructor":"1","db":{"hosts":[1,null],"port":"1"}}';
+      '{"__proto__":{"x":"1"},"a":{"b":"1","c":"1"},"constructor":"1","db":{"hosts":[1,null],"port":"1"}}';
     assert.equal(JSON.stringify(first), text);
     assert.equal(Object.getPrototypeOf(first), Object.prototype);
-    const { revision } = await keva.delete("s/a");
+    const { revision } = await keva.delete("s/a/c");
     await until("the change", () => live.revision === revision);
     assert.deepEqual(live.value["a"], { b: "1" });
     assert.equal(live.value["db"], first["db"]);
@@ -66,6 +66,7 @@ Deno.test("a value under the name of a section does not hide it from a live obje
     await until("the error", () => live.error);
     assert.match(`${live.error?.message}`, /s.app.db would hide the keys under it/);
     assert.deepEqual(live.value, { app: { db: { host: "h", pool: "5" } } });
+    await assert.rejects(keva.live("s/"), /s.app.db would hide the keys under it/);
     const { revision } = await keva.txn({ then: [{ op: "delete-range", prefix: "s/app/db/" }] });
     await until("the change", () => live.revision === revision);
     assert.deepEqual([live.value, live.error], [{ app: { db: { pool: 9 } } }, undefined]);
@@ -147,23 +148,31 @@ Deno.test("the object does not depend on the order of the changes, and has every
     typeof value === "object"
       ? Object.entries(value!).flatMap(([name, one]) => flat(one, `${path}/${name}`))
       : [[path.slice(1), value]];
+  const objectOf = (tree: NameTree<unknown>) => {
+    try {
+      return snapshotOf(tree, "");
+    } catch (error) {
+      return void assert.match(`${error}`, /would hide/);
+    }
+  };
   await fc.assert(
     fc.property(
-      fc.array(fc.tuple(name, fc.option(fc.nat(9), { freq: 2 })), { maxLength: 80, size: "max" }),
+      fc.array(fc.tuple(name, fc.option(fc.nat(9), { freq: 2 })), { maxLength: 30, size: "max" }),
       (changes) => {
         const isEmptyFolder = (value: unknown) => Number(value) % 3 === 0;
         const newTree = () => new NameTree(isEmptyFolder);
-        const [tree, fresh, model] = [newTree(), newTree(), new Map<string, number>()];
+        const values = (all: unknown[][]) =>
+          all.filter(([, value]) => !isEmptyFolder(value)).sort();
+        const [tree, model] = [newTree(), new Map<string, number>()];
         for (const [name, value] of changes) {
           if (value === null) assert.equal(tree.delete(name), model.delete(name));
           else for (const one of [tree, model]) one.set(name, value);
-          snapshotOf(tree);
+          const fresh = newTree();
+          for (const entry of [...model].sort()) fresh.set(...entry);
+          const object = objectOf(tree);
+          assert.deepEqual(object, objectOf(fresh));
+          if (object) assert.deepEqual(values(flat(object, "")), values([...model]));
         }
-        for (const entry of [...model].sort()) fresh.set(...entry);
-        assert.deepEqual(snapshotOf(tree), snapshotOf(fresh));
-        const values = (all: unknown[][]) =>
-          all.filter(([, value]) => !isEmptyFolder(value)).sort();
-        assert.deepEqual(values(flat(snapshotOf(tree), "")), values([...model]));
       },
     ),
     { seed: 72, numRuns: 500 },
@@ -173,11 +182,11 @@ Deno.test("the object does not depend on the order of the changes, and has every
 Deno.test("a change in a folder of 100,000 names reads only the changed ones", () => {
   const tree = new NameTree();
   for (let at = 0; at < 100_000; at++) tree.set(`k${at}`, at);
-  const before = snapshotOf(tree) as Record<string, unknown>;
+  const before = snapshotOf(tree, "") as Record<string, unknown>;
   tree.set("k1", null);
   tree.delete("k2");
   tree.members.keys = () => assert.fail("all names were read");
-  const after = snapshotOf(tree) as Record<string, unknown>;
+  const after = snapshotOf(tree, "") as Record<string, unknown>;
   assert.deepEqual([before["k1"], before["k2"], after["k1"], "k2" in after, after["k3"]], [
     1,
     2,
