@@ -29,6 +29,8 @@ export class ItemImporter {
   readonly #writes = new Set<Promise<void>>();
   /** The pending write of each key, so that items with the same key are stored in file order. */
   readonly #keys = new Map<string, Promise<void>>();
+  /** Items that a quota has refused. A write that ran at the same time may make room for them. */
+  readonly #crowdedOut: Placed[] = [];
   #started = 0;
   #failure: { readonly number: number; readonly message: string } | null = null;
 
@@ -59,7 +61,7 @@ export class ItemImporter {
       if (!(error instanceof CommandError)) throw error;
       this.#failed(this.#started, error.message);
     } finally {
-      await Promise.all(this.#writes);
+      await this.#settle(signal);
       this.#options.counter.clear();
     }
     if (this.#failure !== null) throw this.#explained(this.#failure.message);
@@ -73,15 +75,17 @@ export class ItemImporter {
     for (const [at, item] of items.entries()) {
       signal.throwIfAborted();
       const place = items.length === 1 ? `line ${line}` : `line ${line}, item ${at + 1}`;
-      await this.#start({ item, place, number: this.#started++ });
+      await this.#start({ item, place, number: this.#started++ }, signal);
       if (this.#failure !== null) return;
     }
   }
 
   /** Starts to store an item. Resolves when another write may start. */
-  async #start(placed: Placed): Promise<void> {
+  async #start(placed: Placed, signal: AbortSignal): Promise<void> {
     const key = placed.item.key.toBase64();
     await this.#keys.get(key);
+    if (this.#crowdedOut.length > 0) await this.#settle(signal);
+    if (this.#failure !== null) return;
     const writing: Promise<void> = this.#store(placed).finally(() => {
       this.#writes.delete(writing);
       if (this.#keys.get(key) === writing) this.#keys.delete(key);
@@ -94,13 +98,24 @@ export class ItemImporter {
     await promise;
   }
 
-  async #store({ item, place, number }: Placed): Promise<void> {
+  /** Waits for all writes. What a quota has refused then gets its turn, as if all had run in order. */
+  async #settle(signal: AbortSignal): Promise<void> {
+    await Promise.all(this.#writes);
+    for (const placed of this.#crowdedOut.splice(0).sort((a, b) => a.number - b.number)) {
+      signal.throwIfAborted();
+      await this.#store(placed, { isAlone: true });
+    }
+  }
+
+  async #store(placed: Placed, { isAlone = false } = {}): Promise<void> {
+    const { item, place, number } = placed;
     try {
       await this.#options.put(item, place);
       this.#options.counter.add();
     } catch (error) {
       if (!(error instanceof KevaError)) throw error;
       if (error.code === "leaseMissing") return void this.leaseEnded++;
+      if (error.code === "quotaExceeded" && !isAlone) return void this.#crowdedOut.push(placed);
       if (error.effect === "unknown") this.doubtful++;
       this.#failed(number, `${place}: ${describeError(error, false).text}`);
     }

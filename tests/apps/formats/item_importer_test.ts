@@ -1,0 +1,35 @@
+/** Items that are stored at the same time end as they would in the order of their file. */
+
+import assert from "node:assert/strict";
+import { ImportItemParser, ItemImporter } from "../../../src/apps/formats/mod.ts";
+import { KevaError } from "../../../src/client/mod.ts";
+
+/** Imports items whose values say by how much they fill a quota. Those that make room are slow. */
+async function importGrowths(growths: readonly number[]): Promise<number> {
+  let [used, items] = [0, 0];
+  const importer = new ItemImporter({
+    parallel: 4,
+    reader: new ImportItemParser(undefined, assert.fail),
+    counter: { bytes: 0, items: 0, files: 0, add: () => items++, addBytes() {}, clear() {} },
+    async put({ value }) {
+      const growth = Number(new TextDecoder().decode(value));
+      if (growth < 0) await new Promise((resolve) => setTimeout(resolve));
+      if (used + growth <= 0) return used += growth;
+      throw new KevaError({ code: "quotaExceeded", effect: "none", message: "full", next: "" });
+    },
+  });
+  const lines = growths.map((growth, at) => ({
+    line: at + 1,
+    value: { key: `k${at}`, value: `${growth}` },
+  }));
+  await importer.run(ReadableStream.from(lines), new AbortController().signal);
+  return items;
+}
+
+Deno.test("an item gets the room that an earlier one makes, even if it arrives first", async () => {
+  assert.equal(await importGrowths([-5, 3, 2, -1, 1, -4, 4]), 7);
+});
+
+Deno.test("an item for which there is no room ends the import", async () => {
+  await assert.rejects(importGrowths([-5, 3, 3]), /line 3: full/);
+});
