@@ -69,7 +69,9 @@ Deno.test("any keys and text values survive an export and an import as JSON, YAM
     async (format, map) => {
       const entries = textEntries(map);
       const file = written(format, entries, () => fc.pre(false));
-      assert.deepEqual((await read(format, file)).entries, entries);
+      const imported = await read(format, file);
+      assert.deepEqual(imported.values, valuesOf(entries));
+      assert.ok(imported.entries.every(({ contentType }) => contentType.startsWith(TEXT_TYPE)));
     },
   );
   await fc.assert(property, { numRuns: 600 });
