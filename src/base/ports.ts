@@ -105,8 +105,11 @@ export interface Process {
    * cancels what has not happened yet.
    */
   returnMemory?(signal?: AbortSignal): void;
-  /** Does the same at once, which stops the process for about a millisecond per MiB of its heap. */
-  freeMemoryNow?(): void;
+  /**
+   * Does the same at once, which stops the process for about a millisecond per MiB of its heap. To
+   * shrink the heap to its live objects takes twice as long, and slows the next seconds.
+   */
+  freeMemoryNow?(options?: { readonly shrinksHeap: boolean }): void;
   /** The memory that counts towards the limit. Cheap enough for a hundred calls in a second. */
   privateBytes?(): number | undefined;
 }

@@ -41,6 +41,11 @@ export class MemoryGuard {
     if (bytes === undefined) return;
     if (bytes > Math.max(this.#markBytes, this.#leastBytes + GROWTH_BYTES_MIN)) {
       process.freeMemoryNow?.();
+      bytes = process.privateBytes?.() ?? bytes;
+      // The heap keeps about 20 MiB for new objects, which a node with all shares full cannot spare.
+      if (bytes + GROWTH_BYTES_MIN > this.#markBytes) {
+        process.freeMemoryNow?.({ shrinksHeap: true });
+      }
       this.#leastBytes = bytes = process.privateBytes?.() ?? bytes;
     }
     this.#leastBytes = Math.min(this.#leastBytes, bytes);

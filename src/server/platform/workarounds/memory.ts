@@ -52,9 +52,9 @@ export function returnMemory(signal?: AbortSignal): void {
 }
 
 /** `gc` needs a flag of V8 (tools/npm/deno_options.js), which a program that embeds a node may lack. */
-export function freeMemoryNow(): void {
+export function freeMemoryNow({ shrinksHeap = false } = {}): void {
   const { gc = () => triggerGarbageCollection() } = globalThis as { gc?: (how: object) => void };
-  gc({ type: "major" });
+  gc({ type: "major", flavor: shrinksHeap ? "last-resort" : "regular" });
   // Another thread frees the buffers, and only the next collection waits for it.
   gc({ type: "minor" });
   trim?.();
