@@ -15,7 +15,6 @@ import {
   type Member,
   NAME_DEPTH_MAX,
   NameTree,
-  STRING_TYPE,
   type Syntax,
   syntaxOf,
   TEXT_TYPE,
@@ -127,14 +126,8 @@ function storedValue(source: TreeFormat, tree: Tree, line: number | undefined): 
     const format = fitsJson(tree) ? json : source;
     return { value: utf8(format.inline(tree)), contentType: `application/${format.syntax}` };
   }
-  if (!tree.text.isWellFormed()) {
-    throw new FormatError(line, "the value has an escape that is only half of a character");
-  }
-  // Readers of JSON parse plain text, and would make 1.1 of the version "1.10".
-  const value = utf8(tree.text);
-  const isNumber = kindOf({ value, contentType: "application/json" }) === "number";
-  const isRespelled = isNumber && String(Number(tree.text)) !== tree.text.trim();
-  return { value, contentType: isRespelled ? STRING_TYPE : TEXT_TYPE };
+  if (tree.text.isWellFormed()) return { value: utf8(tree.text), contentType: TEXT_TYPE };
+  throw new FormatError(line, "the value has an escape that is only half of a character");
 }
 
 /** The entries must be in the order of their keys. Throws `CommandError` for a binary value. */

@@ -116,15 +116,6 @@ test("a dry run shows its changes, and fails for a quota", async (t) => {
   assert.match(stderr, /exceeds the quota/);
 });
 
-test("readers of JSON get an imported string as it is, if a number would lose its spelling", async (t) => {
-  const stdin = '{"version": "1.10", "commit": "12e3456", "count": "5"}';
-  await t.keva("import --prefix a/ --format json", { stdin });
-  const read = async (name: string) => (await t.client.getJson(`a/${name}`))?.value;
-  const values = await Promise.all(["version", "commit", "count"].map(read));
-  assert.deepEqual(values, ["1.10", "12e3456", 5]);
-  assert.equal(await t.client.update("a/version", (old) => `${old}.1`), "1.10.1");
-});
-
 test("the first import of an empty cluster knows the quota", async (t) => {
   const { quotas = [] } = await t.client.historyRoom({ prefix: "a/" });
   assert.ok(quotas.some(({ freeBytes, freeKeyBytes = 0 }) => freeBytes > 0 && freeKeyBytes > 0));
