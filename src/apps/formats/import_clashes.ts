@@ -1,7 +1,7 @@
 /** Finds stored keys that could not be exported, or passed to a program, beside an import's new keys. */
 
 import { printedKey } from "../../base/mod.ts";
-import { isPlaceholder, jsonOfStored } from "../../model/mod.ts";
+import { isLockKey, isPlaceholder, jsonOfStored } from "../../model/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import { nameUnder } from "./entry.ts";
 import type { Difference } from "./import_changes.ts";
@@ -38,7 +38,8 @@ export async function clashesOf(
   const clashes: string[] = [];
   const add = (key: Uint8Array, other: Uint8Array, what: string) =>
     clashes.push(`${printedKey(key)} and the new ${printedKey(other)} ${what}`);
-  for (const { key } of stored.filter(({ key }) => !inSource.has(nameOf(key)))) {
+  for (const { key, lease } of stored) {
+    if (inSource.has(nameOf(key)) || isLockKey(key, lease)) continue;
     const same = variables.get(variableName(nameOf(key)));
     // Names with other signs, such as texts to translate, are not meant as variables.
     if (same && [key, same].every((one) => /^[\w./-]+$/.test(nameOf(one)))) {

@@ -11,8 +11,8 @@ import type { JsonValueWithLineNumber } from "./json_values.ts";
 type Placed = { readonly item: ExportedItem; readonly place: string; readonly number: number };
 
 type ImporterOptions = {
-  /** Stores an item. `place` is its position in the file. */
-  readonly put: (item: ExportedItem, place: string) => unknown;
+  /** Stores an item, or returns false if it leaves it out. `place` is its position in the file. */
+  readonly put: (item: ExportedItem, place: string) => Promise<boolean>;
   readonly counter: Progress;
   readonly parallel: number;
   /** `put` only collects the items. */
@@ -21,6 +21,7 @@ type ImporterOptions = {
 };
 
 export class ItemImporter {
+  stored = 0;
   /** The number of items that were left out, because their lease has ended. */
   leaseEnded = 0;
   /** The number of writes that returned an error, but may have taken effect. */
@@ -110,7 +111,7 @@ export class ItemImporter {
   async #store(placed: Placed, { isAlone = false } = {}): Promise<void> {
     const { item, place, number } = placed;
     try {
-      await this.#options.put(item, place);
+      if (await this.#options.put(item, place)) this.stored++;
       this.#options.counter.add();
     } catch (error) {
       if (!(error instanceof KevaError)) throw error;
@@ -129,13 +130,12 @@ export class ItemImporter {
   }
 
   #explained(message: string): CommandError {
-    const { items } = this.#options.counter;
-    const stored = `${message}\nstored ${itemCountText(items)}`;
+    const stored = `${message}\nstored ${itemCountText(this.stored)}`;
     const again = "run it again, which stores these items again";
     if (this.doubtful > 0) {
       return new CommandError(`${stored}, and maybe ${this.doubtful} more; ${again}`);
     }
-    if (items === 0 || this.#options.dryRun) {
+    if (this.stored === 0 || this.#options.dryRun) {
       return new CommandError(`${message}\nnothing was stored`);
     }
     return new CommandError(`${stored} before that; correct the error and ${again}`);

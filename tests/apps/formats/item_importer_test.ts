@@ -6,16 +6,19 @@ import { KevaError } from "../../../src/client/mod.ts";
 
 /** Imports items whose values say by how much they fill a quota. Those that make room are slow. */
 async function importGrowths(growths: readonly number[]): Promise<number> {
-  let [used, items] = [0, 0];
+  let used = 0;
   const importer = new ItemImporter({
     parallel: 4,
     reader: new ImportItemParser(undefined, assert.fail),
-    counter: { bytes: 0, items: 0, files: 0, add: () => items++, addBytes() {}, clear() {} },
+    counter: { bytes: 0, items: 0, files: undefined, add() {}, addBytes() {}, clear() {} },
     async put({ value }) {
       const growth = Number(new TextDecoder().decode(value));
       if (growth < 0) await new Promise((resolve) => setTimeout(resolve));
-      if (used + growth <= 0) return used += growth;
-      throw new KevaError({ code: "quotaExceeded", effect: "none", message: "full", next: "" });
+      if (used + growth > 0) {
+        throw new KevaError({ code: "quotaExceeded", effect: "none", message: "full", next: "" });
+      }
+      used += growth;
+      return true;
     },
   });
   const lines = growths.map((growth, at) => ({
@@ -23,7 +26,7 @@ async function importGrowths(growths: readonly number[]): Promise<number> {
     value: { key: `k${at}`, value: `${growth}` },
   }));
   await importer.run(ReadableStream.from(lines), new AbortController().signal);
-  return items;
+  return importer.stored;
 }
 
 Deno.test("an item gets the room that an earlier one makes, even if it arrives first", async () => {

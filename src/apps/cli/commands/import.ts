@@ -409,13 +409,19 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
   let planning: Promise<UndoPlan> | undefined;
   const put = async ({ key, value, ...about }: ExportedItem, place: string) => {
     // An export or a backup shows a lock or a registration as an item that expires.
-    if (about.expiresMs !== undefined && await hasLease(client, key)) return held++;
+    if (about.expiresMs !== undefined && await hasLease(client, key)) {
+      held++;
+      return false;
+    }
     // It would be deleted at once, and with it the item that its key has now.
-    if ((about.expiresMs ?? Infinity) <= context.ports.clock.wallTime()) return expired++;
+    if ((about.expiresMs ?? Infinity) <= context.ports.clock.wallTime()) {
+      expired++;
+      return false;
+    }
     folder = sharedFolder(folder ?? key, key);
     if (dryRun) {
       const { contentType = "application/octet-stream" } = about;
-      return items.push({
+      items.push({
         key,
         value,
         ...about,
@@ -423,6 +429,7 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
         isUntyped: about.contentType === undefined,
         place,
       });
+      return true;
     }
     leased ||= about.lease !== undefined;
     plan = await (planning ??= planUndo(appOf(context), client));
@@ -430,11 +437,12 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
     areKeysReadable &&= coversKey(read, key) || !coversKey(write, key);
     const { revision } = await client.put(key, value, { ...about, asJob: plan.asJob });
     const { first, last, count } = written;
-    return written = {
+    written = {
       first: Math.min(first || revision, revision),
       last: Math.max(last, revision),
       count: count + 1,
     };
+    return true;
   };
   const target = (): UndoTarget => ({
     prefix: folder ?? EMPTY,
@@ -482,7 +490,7 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
     });
   }
   warnOfEndedLeases(context, importer.leaseEnded);
-  context.stdout.write(`stored ${itemCountText(counter.items - held - expired)}\n`);
+  context.stdout.write(`stored ${itemCountText(importer.stored)}\n`);
   if (await checkUndoKept(appOf(context), client, { plan, first: written.first })) {
     printUndo(context, target(), written);
   }

@@ -116,6 +116,20 @@ test("a dry run shows its changes, and fails for a quota", async (t) => {
   assert.match(stderr, /exceeds the quota/);
 });
 
+test("a failed import does not count the items that it has left out as stored", async (t) => {
+  const stdin = '{"key":"a","value":"","expiresMs":1}\n{"key":""}\n';
+  assert.match((await t.keva("import", { stdin })).stderr, /line 2: [^]*nothing was stored/);
+});
+
+test("a lock under the name of a new setting does not stop an import", async (t) => {
+  await t.client.withLock("a/report", async () => {
+    const { exit, stderr } = await t.keva("import --prefix a/ --format env", {
+      stdin: "report=on",
+    });
+    assert.equal(exit, 0, stderr);
+  });
+});
+
 test("the first import of an empty cluster knows the quota", async (t) => {
   const { quotas = [] } = await t.client.historyRoom({ prefix: "a/" });
   assert.ok(quotas.some(({ freeBytes, freeKeyBytes = 0 }) => freeBytes > 0 && freeKeyBytes > 0));
