@@ -22,7 +22,8 @@ export function readDocker(text: string, lose: LoseInLine): Entry[] {
 }
 
 export function writeDocker(entries: readonly Entry[], options: WriteOptions): string {
-  return variablesOf(entries, options).map(({ key, name, text }) => {
+  // No shell reads this format, and some images expect names such as discovery.type.
+  return variablesOf(entries, options, /^[\w.-]+$/).map(({ key, name, text }) => {
     if (/[\r\n]/.test(text)) {
       throw cannotExport(key, "Docker's format has no values of several lines");
     }

@@ -58,6 +58,9 @@ export function readEnv(text: string, lose: LoseInLine): Entry[] {
     }
     const value = valueOf(written, (what) => lose(line, `${name} ${what}`));
     if (needsEscapes(value)) lose(line, `${name} ${ESCAPES_DIFFER}`);
+    if (variableName(name) !== name) {
+      lose(line, `${name} is no name for a shell, and would become ${variableName(name)}`);
+    }
     if (value.includes("\0")) lose(line, `${name} ${HAS_ZERO}`);
     entries.set(name, { name, value: utf8(value), contentType: TEXT_TYPE, line });
   }
@@ -88,16 +91,19 @@ function valueOf(written: string, lose: (what: string) => void): string {
   return dotenv.parse(`VALUE=${written}`)["VALUE"] ?? "";
 }
 
-/** The name and the text for each key. Throws `CommandError` if there is none. */
+/**
+ * The name and the text for each key. A key that matches `keptNames` is not converted. Throws
+ * `CommandError` if there is no name.
+ */
 export function variablesOf(
   entries: readonly Entry[],
   { lose, separator }: WriteOptions,
+  keptNames?: RegExp,
 ): { key: string; name: string; text: string }[] {
   const keys = new Map<string, string>();
   return withoutFilledPlaceholders(entries, (one) => one).map((entry) => {
     const key = entry.name;
-    // An import accepts names with dots and hyphens, so they stay.
-    const name = /^[\w.-]+$/.test(key) ? key : variableName(key, separator);
+    const name = keptNames?.test(key) ? key : variableName(key, separator);
     const other = keys.get(name);
     if (name === "") throw cannotExport(key, "the key is the prefix, and has no name");
     if (other !== undefined) {

@@ -138,6 +138,6 @@ export class ItemImporter {
     if (this.stored === 0 || this.#options.dryRun) {
       return new CommandError(`${message}\nnothing was stored`);
     }
-    return new CommandError(`${stored} before that; correct the error and ${again}`);
+    return new CommandError(`${stored}; correct the error and ${again}`);
   }
 }

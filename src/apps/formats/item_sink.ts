@@ -11,6 +11,7 @@ import {
   utf8,
 } from "../../base/mod.ts";
 import { type ExportedItem, formatItem } from "./item_line.ts";
+import { kindOf } from "../../model/mod.ts";
 import { writeDirectory } from "./directory.ts";
 import type { Entry, WriteOptions } from "./entry.ts";
 import type { Format } from "./format_names.ts";
@@ -40,6 +41,11 @@ export function openSink(app: App, options: SinkOptions): ItemSink {
   if (format === "dir") {
     if (typeof target !== "string") throw usageError("name the new directory with --file");
     return collecting({ prefix, lose }, (entries) => {
+      for (const entry of entries) {
+        if (kindOf(entry) === "null") {
+          lose(entry.name, "is null, which files lack; it would be text");
+        }
+      }
       losses.settle(app, options);
       return writeDirectory(app, target, { entries, signal });
     });

@@ -69,7 +69,9 @@ Deno.test("any keys and text values survive an export and an import as JSON, YAM
     async (format, map) => {
       const entries = textEntries(map);
       const file = written(format, entries, () => fc.pre(false));
-      assert.deepEqual((await read(format, file)).entries, entries);
+      const imported = await read(format, file);
+      assert.deepEqual(imported.values, valuesOf(entries));
+      assert.ok(imported.entries.every(({ contentType }) => contentType.startsWith(TEXT_TYPE)));
     },
   );
   await fc.assert(property, { numRuns: 600 });
@@ -246,7 +248,7 @@ Deno.test("YAML that is indented with no-break spaces is a loss", async () => {
 Deno.test("an export to .env names variables, and refuses keys that get the same name", () => {
   const exported = (...names: string[]) =>
     written("env", textEntries(new Map(names.map((name) => [name, "1"]))));
-  assert.equal(exported("db/url", "a.b", "port"), "a.b=1\nDB_URL=1\nport=1\n");
+  assert.equal(exported("db/url", "a.b", "port"), "A_B=1\nDB_URL=1\nport=1\n");
   assert.throws(() => exported("db/url", "DB_URL"), /db\/url: DB_URL becomes DB_URL too/);
 });
 

@@ -167,6 +167,6 @@ Deno.test("import accepts the JSON of list and get, and names the item that fail
     const refused = await on(cluster, ["import"], { stdin: JSON.stringify(long, null, 1) });
     assert.match(
       refused.stderr,
-      /^keva: line 1, item 2: .* bytes.*\nkeva: stored 1 item /,
+      /^keva: line 1, item 2: .* bytes.*\nkeva: stored 1 item;/,
     );
   }));

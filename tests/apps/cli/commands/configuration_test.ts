@@ -130,6 +130,42 @@ test("a lock under the name of a new setting does not stop an import", async (t)
   });
 });
 
+test("an imported string is one for every reader, also after a write", async (t) => {
+  const stdin = JSON.stringify({ version: "v1", beta: "false", zip: "90210", page: '{"a": 1}' });
+  await t.keva("import --prefix a/ --format json", { stdin });
+  await t.keva("put a/version 1.10");
+  const read = async (name: string) => (await t.client.getJson(`a/${name}`))?.value;
+  const values = await Promise.all(["version", "beta", "zip", "page"].map(read));
+  assert.deepEqual(values, ["1.10", "false", "90210", { a: 1 }]);
+  assert.equal(await t.client.update("a/zip", (zip) => `${zip.trim()}-1`), "90210-1");
+});
+
+test("a counter in a key of text counts on after an import, and its copy is not appended to", async (t) => {
+  await t.client.put("a/n", "5");
+  for (const prefix of ["a/", "b/"]) {
+    await t.keva(`import --prefix ${prefix} --format json`, { stdin: '{"n": "6"}' });
+  }
+  assert.equal(await t.client.update("a/n", (n) => n + 1), 7);
+  await assert.rejects(t.client.update<number>("b/n", (n = 0) => n + 1), /is a string, to which/);
+  assert.equal(await t.client.update("b/n", (n) => Number(n) + 1), 7);
+});
+
+test("a .env file has the names that keva run gives, and one for Docker keeps its own", async (t) => {
+  const stdin = "api-key=s\n";
+  const { stderr } = await t.keva("import --prefix a/ --format env", { stdin });
+  assert.match(stderr, /api-key is no name for a shell, and would become API_KEY/);
+  await t.keva("import --prefix a/ --format docker", { stdin });
+  assert.equal((await t.keva("export a/ --format env")).stdout, "API_KEY=s\n");
+  assert.equal((await t.keva("export a/ --format docker")).stdout, stdin);
+});
+
+test("null does not become the text of a file", async (t) => {
+  await t.client.putJson("a/limit", null);
+  const { exit, stderr } = await t.keva("export a/ --format dir --file @/out");
+  assert.deepEqual([exit, nativeDisk().list(t.folder)], [1, []]);
+  assert.match(stderr, /a.limit is null/);
+});
+
 test("the first import of an empty cluster knows the quota", async (t) => {
   const { quotas = [] } = await t.client.historyRoom({ prefix: "a/" });
   assert.ok(quotas.some(({ freeBytes, freeKeyBytes = 0 }) => freeBytes > 0 && freeKeyBytes > 0));

@@ -115,7 +115,7 @@ Deno.test("import stops at the first line that fails, and reports how many items
     assert.equal(exit, 1);
     assert.match(
       stderr,
-      /^keva: line 4: it is not valid JSON: unexpected "n" in .*\nkeva: stored 2 items before that; correct/,
+      /^keva: line 4: it is not valid JSON: unexpected "n" in .*\nkeva: stored 2 items; correct/,
     );
     assert.equal(await cluster.node("n1").client().get("3"), null);
     const long = formatItem({
