@@ -15,8 +15,6 @@ import {
   keptType,
   kindOf,
   type StrictKind,
-  STRING_TYPE,
-  TEXT_TYPE,
   type TypedBytes,
   typeMismatchText,
 } from "../../model/mod.ts";
@@ -99,10 +97,7 @@ export async function readImportSource(
           );
         }
         if (!prune) checkMembersKept(stored, item);
-        // An export writes text in quotes too, so these do not say that a counter is now a string.
-        const staysText = item.contentType === STRING_TYPE && !kindOf(stored) &&
-          stored.contentType !== STRING_TYPE;
-        return staysText ? { value: item.value, contentType: TEXT_TYPE } : item;
+        return item;
       },
       ...prune
         ? { prunes: (key) => format !== "dir" || hidden || !isHidden(nameOf(key)) }

@@ -12,7 +12,7 @@ import {
   unfinishedPath,
   utf8,
 } from "../../base/mod.ts";
-import { jsonOfStored, TEXT_TYPE } from "../../model/mod.ts";
+import { TEXT_TYPE } from "../../model/mod.ts";
 import { cannotExport, type Entry } from "./entry.ts";
 import { foldersOf } from "./folders.ts";
 import type { App } from "../common/mod.ts";
@@ -90,12 +90,10 @@ export function readDirectory(
 export async function writeDirectory(
   app: App,
   given: string,
-  { entries: all, signal }: { readonly entries: readonly Entry[]; readonly signal: AbortSignal },
+  { entries, signal }: { readonly entries: readonly Entry[]; readonly signal: AbortSignal },
 ): Promise<void> {
   const { disk } = app.ports;
-  const folders = directoriesFor(all);
-  const isFolder = new Set(folders);
-  const entries = all.filter(({ name }) => !isFolder.has(name));
+  const folders = directoriesFor(entries);
   const existing = resolvePath(app, given);
   if (existing && (existing.kind !== "directory" || disk.list(existing.path).length > 0)) {
     throw new CommandError(
@@ -126,10 +124,7 @@ export async function writeDirectory(
 
 /** The directories that the files need, parents first. Throws if a key cannot be a file. */
 function directoriesFor(entries: readonly Entry[]): string[] {
-  // An empty mapping that has got members becomes their directory.
-  const files = new Set(
-    entries.filter((entry) => jsonOfStored(entry) !== "{}").map(({ name }) => name),
-  );
+  const files = new Set(entries.map(({ name }) => name));
   const folders = new Set<string>();
   for (const { name } of entries) {
     // The backslash separates directories on Windows.

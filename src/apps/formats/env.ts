@@ -59,7 +59,7 @@ export function readEnv(text: string, lose: LoseInLine): Entry[] {
     const value = valueOf(written, (what) => lose(line, `${name} ${what}`));
     if (needsEscapes(value)) lose(line, `${name} ${ESCAPES_DIFFER}`);
     if (variableName(name) !== name) {
-      lose(line, `${name} is no name for a shell, and would become ${variableName(name)}`);
+      lose(line, `${name} is no name for a shell, and would be exported as ${variableName(name)}`);
     }
     if (value.includes("\0")) lose(line, `${name} ${HAS_ZERO}`);
     entries.set(name, { name, value: utf8(value), contentType: TEXT_TYPE, line });

@@ -14,6 +14,7 @@ import { type ExportedItem, formatItem } from "./item_line.ts";
 import { kindOf } from "../../model/mod.ts";
 import { writeDirectory } from "./directory.ts";
 import type { Entry, WriteOptions } from "./entry.ts";
+import { withoutFilledPlaceholders } from "./folders.ts";
 import type { Format } from "./format_names.ts";
 import { Losses } from "./losses.ts";
 import { type ExportWriter, openExportWriter } from "./output.ts";
@@ -40,7 +41,8 @@ export function openSink(app: App, options: SinkOptions): ItemSink {
     losses.add(`${printedKey(concat([prefix, utf8(name)]))} ${what}`);
   if (format === "dir") {
     if (typeof target !== "string") throw usageError("name the new directory with --file");
-    return collecting({ prefix, lose }, (entries) => {
+    return collecting({ prefix, lose }, (all) => {
+      const entries = withoutFilledPlaceholders(all, (one) => one);
       for (const entry of entries) {
         if (kindOf(entry) === "null") {
           lose(entry.name, "is null, which files lack; it would be text");

@@ -15,7 +15,6 @@ import {
   type Member,
   NAME_DEPTH_MAX,
   NameTree,
-  STRING_TYPE,
   type Syntax,
   syntaxOf,
   TEXT_TYPE,
@@ -127,13 +126,8 @@ function storedValue(source: TreeFormat, tree: Tree, line: number | undefined): 
     const format = fitsJson(tree) ? json : source;
     return { value: utf8(format.inline(tree)), contentType: `application/${format.syntax}` };
   }
-  if (!tree.text.isWellFormed()) {
-    throw new FormatError(line, "the value has an escape that is only half of a character");
-  }
-  // Readers of JSON parse plain text. That suits a document in a string, but not the version "1.10".
-  const value = utf8(tree.text);
-  const kind = kindOf({ value, contentType: "application/json" });
-  return { value, contentType: kind === "object" || kind === "list" ? TEXT_TYPE : STRING_TYPE };
+  if (tree.text.isWellFormed()) return { value: utf8(tree.text), contentType: TEXT_TYPE };
+  throw new FormatError(line, "the value has an escape that is only half of a character");
 }
 
 /** The entries must be in the order of their keys. Throws `CommandError` for a binary value. */

@@ -33,7 +33,6 @@ export async function updatedValue<T>(
   const value = await change(old?.value as T);
   jsonText(value, `the result of the update of ${printedKey(key)}`);
   if (old) await checkReading(old, change, value);
-  if (old?.item.contentType === STRING_TYPE) await checkNoSum(old, change, value);
   return { value, ...encode(value, old) };
 }
 
@@ -113,22 +112,6 @@ async function checkReading<T>(
       printedKey(item.key)
     } may be a string or a ${typeof value}, and the update differs for them, so nothing was stored`,
     `Return a ${typeof value}, or use get and put with ifRevision.`,
-  );
-}
-
-/** A copy through JSON makes a string of a counter in a key of text. `n + 1` would then append. */
-async function checkNoSum<T>(
-  { item, value }: Decoded,
-  change: Change<T>,
-  result: T,
-): Promise<void> {
-  const isNumber = kindOf({ value: item.value, contentType: JSON_TYPE }) === "number";
-  if (!isNumber || typeof result !== "string" || result === value) return;
-  const sum = await Promise.resolve(Number(value) as T).then(change).catch(() => result);
-  if (typeof sum !== "number") return;
-  throw invalidValue(
-    `${printedKey(item.key)} is a string, to which the update would append, so nothing was stored`,
-    "Convert it with Number(), or store a number with putJson.",
   );
 }
 

@@ -69,9 +69,7 @@ Deno.test("any keys and text values survive an export and an import as JSON, YAM
     async (format, map) => {
       const entries = textEntries(map);
       const file = written(format, entries, () => fc.pre(false));
-      const imported = await read(format, file);
-      assert.deepEqual(imported.values, valuesOf(entries));
-      assert.ok(imported.entries.every(({ contentType }) => contentType.startsWith(TEXT_TYPE)));
+      assert.deepEqual((await read(format, file)).entries, entries);
     },
   );
   await fc.assert(property, { numRuns: 600 });

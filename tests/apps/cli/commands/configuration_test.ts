@@ -130,30 +130,20 @@ test("a lock under the name of a new setting does not stop an import", async (t)
   });
 });
 
-test("an imported string is one for every reader, also after a write", async (t) => {
-  const stdin = JSON.stringify({ version: "v1", beta: "false", zip: "90210", page: '{"a": 1}' });
-  await t.keva("import --prefix a/ --format json", { stdin });
-  await t.keva("put a/version 1.10");
-  const read = async (name: string) => (await t.client.getJson(`a/${name}`))?.value;
-  const values = await Promise.all(["version", "beta", "zip", "page"].map(read));
-  assert.deepEqual(values, ["1.10", "false", "90210", { a: 1 }]);
-  assert.equal(await t.client.update("a/zip", (zip) => `${zip.trim()}-1`), "90210-1");
-});
-
-test("a counter in a key of text counts on after an import, and its copy is not appended to", async (t) => {
-  await t.client.put("a/n", "5");
-  for (const prefix of ["a/", "b/"]) {
-    await t.keva(`import --prefix ${prefix} --format json`, { stdin: '{"n": "6"}' });
+test("a copy through JSON is read and updated as its original is", async (t) => {
+  for (const [name, text] of [["on", "false"], ["n", "5"]] as const) {
+    await t.client.put(`a/${name}`, text);
   }
-  assert.equal(await t.client.update("a/n", (n) => n + 1), 7);
-  await assert.rejects(t.client.update<number>("b/n", (n = 0) => n + 1), /is a string, to which/);
-  assert.equal(await t.client.update("b/n", (n) => Number(n) + 1), 7);
+  const { stdout: stdin } = await t.keva("export a/ --format json");
+  await t.keva("import --prefix b/ --format json", { stdin });
+  assert.equal((await t.client.getJson("b/on"))?.value, false);
+  assert.equal(await t.client.update("b/n", (n = 0) => Math.min(n + 1, 100)), 6);
 });
 
 test("a .env file has the names that keva run gives, and one for Docker keeps its own", async (t) => {
   const stdin = "api-key=s\n";
   const { stderr } = await t.keva("import --prefix a/ --format env", { stdin });
-  assert.match(stderr, /api-key is no name for a shell, and would become API_KEY/);
+  assert.match(stderr, /api-key is no name for a shell, and would be exported as API_KEY/);
   await t.keva("import --prefix a/ --format docker", { stdin });
   assert.equal((await t.keva("export a/ --format env")).stdout, "API_KEY=s\n");
   assert.equal((await t.keva("export a/ --format docker")).stdout, stdin);
@@ -164,6 +154,9 @@ test("null does not become the text of a file", async (t) => {
   const { exit, stderr } = await t.keva("export a/ --format dir --file @/out");
   assert.deepEqual([exit, nativeDisk().list(t.folder)], [1, []]);
   assert.match(stderr, /a.limit is null/);
+  await t.client.put("a/limit/cpu", "2");
+  assert.equal((await t.keva("export a/ --format dir --file @/out")).exit, 0);
+  assert.equal(await Deno.readTextFile(`${t.folder}/out/limit/cpu`), "2");
 });
 
 test("the first import of an empty cluster knows the quota", async (t) => {
