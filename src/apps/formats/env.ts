@@ -78,6 +78,11 @@ function valueOf(written: string, lose: (what: string) => void): string {
   if (quote === '"' && WINDOWS_PATH.test(inner) && /(?<!\\)\\[nr]/.test(inner)) {
     lose("has \\n or \\r, which would become line ends; put a path in single quotes");
   }
+  if (quote === '"' && inner.includes("\\\\")) {
+    lose(
+      "has \\\\, which a shell reads as one backslash, and Node as two; put it in single quotes",
+    );
+  }
   if (quote === "" && written.includes("#")) {
     lose(
       "has a # that some parsers take for a comment; put a space before it, or the value in quotes",

@@ -1,7 +1,7 @@
 /** Converts between stored bytes and the values of a program. */
 
 import { fromUtf8, printedKey } from "../../base/mod.ts";
-import { parseTypedValue, STRING_TYPE, TEXT_TYPE } from "../../model/mod.ts";
+import { isJsonType, parseTypedValue, STRING_TYPE, TEXT_TYPE, typedJson } from "../../model/mod.ts";
 import { invalidArgument, KevaError } from "../error.ts";
 import { bytesOf, isBinary, typeNameOf } from "./key_target.ts";
 import type { Bytes, KeyReader, ValueReader } from "../types.ts";
@@ -59,8 +59,9 @@ export function jsonOf(item: Stored): unknown {
   if (item.contentType === STRING_TYPE) return textOf(item);
   const text = textOf(item).replace(/^\ufeff/, "");
   try {
-    const value = parseTypedValue(text, item.contentType ?? "");
-    return value === text ? JSON.parse(text) : value;
+    const { contentType = "" } = item;
+    const json = isJsonType(contentType) ? text : typedJson(text, contentType) ?? text;
+    return parseTypedValue(json, JSON_TYPE);
   } catch (cause) {
     throw notJson(`${valueName(item)} is not JSON`, "Read it with text().", cause);
   }

@@ -39,8 +39,11 @@ export async function updatedValue<T>(
 /** Text is parsed if it is JSON, because a counter that `keva put` has set to 5 must not become 51. */
 function decode(item: Stored): Decoded {
   const [text, setting] = [readable(item).text(), settingOf(item)];
-  if (item.contentType === STRING_TYPE) return { item, value: text, kind: "text" };
   const isText = setting === text;
+  // A date reaches programs as its text, although it has a type.
+  if (item.contentType === STRING_TYPE || (isText && kindOf(item))) {
+    return { item, value: text, kind: "text" };
+  }
   let value = setting;
   try {
     if (isText) value = jsonOf(item);

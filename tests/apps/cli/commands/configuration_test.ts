@@ -50,6 +50,7 @@ test("import stores nothing from an empty, wrong or unplaced file", async (t) =>
     ["--prefix app/", "B=1\n", /say the format/],
     ["items.jsonl --prune", "", /--prune is for configuration/],
     ["--prefix app/ --format env", "B=#fff\nC=$B\n", /line 1: B [^]*line 2: C [^]*--lossy/],
+    ["--prefix app/ --format env", String.raw`B="a\\b"`, /line 1: B has .., which a shell/],
     ["--prefix app/ --format yaml", "b: no\n", /line 1: b has a value such as no[^]*--lossy/],
     ["--prefix app/ --format yaml", "A: {b: 1}\n", /app.A and the new app.A.b cannot be nested/],
     ["--prune", "", /say where the keys go/],
@@ -138,6 +139,13 @@ test("a copy through JSON is read and updated as its original is", async (t) => 
   await t.keva("import --prefix b/ --format json", { stdin });
   assert.equal((await t.client.getJson("b/on"))?.value, false);
   assert.equal(await t.client.update("b/n", (n = 0) => Math.min(n + 1, 100)), 6);
+});
+
+test("getJson rounds no integer in plain text, and gives an imported date as a string", async (t) => {
+  await t.keva("import --prefix a/ --format env", { stdin: "ID=1234567890123456789" });
+  await t.keva("import --prefix a/ --format yaml", { stdin: "day: 2026-01-02" });
+  assert.equal((await t.client.getJson("a/ID"))?.value, 1234567890123456789n);
+  assert.equal((await t.client.getJson("a/day"))?.value, "2026-01-02");
 });
 
 test("a .env file has the names that keva run gives, and one for Docker keeps its own", async (t) => {
