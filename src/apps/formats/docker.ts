@@ -23,7 +23,7 @@ export function readDocker(text: string, lose: LoseInLine): Entry[] {
 
 export function writeDocker(entries: readonly Entry[], options: WriteOptions): string {
   // No shell reads this format, and some images expect names such as discovery.type.
-  return variablesOf(entries, options, /^[\w.-]+$/).map(({ key, name, text }) => {
+  return variablesOf(entries, options, { keepsNames: true }).map(({ key, name, text }) => {
     if (/[\r\n]/.test(text)) {
       throw cannotExport(key, "Docker's format has no values of several lines");
     }

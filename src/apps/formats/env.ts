@@ -58,13 +58,16 @@ export function readEnv(text: string, lose: LoseInLine): Entry[] {
     }
     const value = valueOf(written, (what) => lose(line, `${name} ${what}`));
     if (needsEscapes(value)) lose(line, `${name} ${ESCAPES_DIFFER}`);
-    if (variableName(name) !== name) {
-      lose(line, `${name} is no name for a shell, and would be exported as ${variableName(name)}`);
-    }
+    if (variableName(name) !== name) lose(line, `${name} ${renamedText(name)}`);
     if (value.includes("\0")) lose(line, `${name} ${HAS_ZERO}`);
     entries.set(name, { name, value: utf8(value), contentType: TEXT_TYPE, line });
   }
   return [...entries.values()];
+}
+
+function renamedText(name: string): string {
+  const variable = variableName(name);
+  return `is no name for a shell, and would be exported as ${variable}; only the format docker keeps it`;
 }
 
 function valueOf(written: string, lose: (what: string) => void): string {
@@ -80,7 +83,7 @@ function valueOf(written: string, lose: (what: string) => void): string {
   }
   if (quote === '"' && inner.includes("\\\\")) {
     lose(
-      "has \\\\, which a shell reads as one backslash, and Node as two; put it in single quotes",
+      "has \\\\, which a shell reads as one backslash, and Node as two; write the value as you mean it, in single quotes",
     );
   }
   if (quote === "" && written.includes("#")) {
@@ -96,19 +99,19 @@ function valueOf(written: string, lose: (what: string) => void): string {
   return dotenv.parse(`VALUE=${written}`)["VALUE"] ?? "";
 }
 
-/**
- * The name and the text for each key. A key that matches `keptNames` is not converted. Throws
- * `CommandError` if there is no name.
- */
+/** The name and the text for each key. Throws `CommandError` if there is none. */
 export function variablesOf(
   entries: readonly Entry[],
   { lose, separator }: WriteOptions,
-  keptNames?: RegExp,
+  { keepsNames = false } = {},
 ): { key: string; name: string; text: string }[] {
   const keys = new Map<string, string>();
   return withoutFilledPlaceholders(entries, (one) => one).map((entry) => {
     const key = entry.name;
-    const name = keptNames?.test(key) ? key : variableName(key, separator);
+    // Some programs read such a name as it is, unlike one with a slash.
+    const isName = /^[\w.-]+$/.test(key);
+    const name = isName && keepsNames ? key : variableName(key, separator);
+    if (isName && name !== key) lose(key, renamedText(key));
     const other = keys.get(name);
     if (name === "") throw cannotExport(key, "the key is the prefix, and has no name");
     if (other !== undefined) {

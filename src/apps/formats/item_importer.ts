@@ -21,6 +21,7 @@ type ImporterOptions = {
 };
 
 export class ItemImporter {
+  /** The number of items that were written. */
   stored = 0;
   /** The number of items that were left out, because their lease has ended. */
   leaseEnded = 0;

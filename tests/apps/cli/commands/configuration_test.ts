@@ -153,7 +153,8 @@ test("a .env file has the names that keva run gives, and one for Docker keeps it
   const { stderr } = await t.keva("import --prefix a/ --format env", { stdin });
   assert.match(stderr, /api-key is no name for a shell, and would be exported as API_KEY/);
   await t.keva("import --prefix a/ --format docker", { stdin });
-  assert.equal((await t.keva("export a/ --format env")).stdout, "API_KEY=s\n");
+  assert.match((await t.keva("export a/ --format env")).stderr, /would be exported as API_KEY/);
+  assert.equal((await t.keva("export a/ --format env --lossy")).stdout, "API_KEY=s\n");
   assert.equal((await t.keva("export a/ --format docker")).stdout, stdin);
 });
 
