@@ -103,6 +103,11 @@ const SCENARIOS: Record<string, Omit<Scenario, "name">> = {
     66,
     afterDrain(without([2])),
   ),
+  "a drain is forgotten": fires(
+    `KevaNodeLeftInMaintenance ${N2}`,
+    60,
+    (node) => node === 2 && DRAINED,
+  ),
   "a node dies after its drain was undone": fires(
     `KevaNodeDown ${N2}`,
     7,

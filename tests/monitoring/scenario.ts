@@ -68,7 +68,9 @@ const NEIGHBOURS: Readonly<Record<string, Story>> = {
   drained: (node) => ({ keva_outage_planned: 1, ...version(node, "9") }),
 };
 
-const FIRED = 'count_over_time(ALERTS{alertstate="firing"}[7d])';
+/** In a long scenario, the drained neighbour has an alert of its own. */
+const FIRED = 'count_over_time(ALERTS{alertstate="firing"}[7d]) unless ' +
+  'count_over_time(ALERTS{alertname="KevaNodeLeftInMaintenance", cluster="drained"}[7d])';
 
 /** promtool has one interval of evaluation for each file. */
 export function promtoolFiles(rules: string, scenarios: readonly Scenario[]): unknown[] {

@@ -46,6 +46,16 @@ groups:
           action: Read the end of its log, and start it. If it was removed, remove it from the targets too.
           runbook: docs/runbooks.md#a-node-is-down
 
+      # Such a node serves no client, and no other node may be drained meanwhile.
+      - alert: KevaNodeLeftInMaintenance
+        expr: keva_outage_planned{job="keva"} == 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} of {{ $labels.cluster }} has been drained, joining or leaving for an hour."
+          action: Run "keva status". End a forgotten drain with "keva drain NODE --undo".
+          runbook: docs/operations.md#stopping-nodes
+
       # More voters are missing than targets are down. KevaQuorumAtRisk takes over when no further
       # one may fail.
       - alert: KevaVoterMissing
