@@ -66,8 +66,7 @@ export function readEnv(text: string, lose: LoseInLine): Entry[] {
 }
 
 function renamedText(name: string): string {
-  const variable = variableName(name);
-  return `is no name for a shell, and would be exported as ${variable}; only the format docker keeps it`;
+  return `is no name for a shell, and would be ${variableName(name)} in keva run and a .env export`;
 }
 
 function valueOf(written: string, lose: (what: string) => void): string {
@@ -111,7 +110,7 @@ export function variablesOf(
     // Some programs read such a name as it is, unlike one with a slash.
     const isName = /^[\w.-]+$/.test(key);
     const name = isName && keepsNames ? key : variableName(key, separator);
-    if (isName && name !== key) lose(key, renamedText(key));
+    if (isName && name !== key) lose(key, `${renamedText(key)}; --format docker keeps it`);
     const other = keys.get(name);
     if (name === "") throw cannotExport(key, "the key is the prefix, and has no name");
     if (other !== undefined) {

@@ -151,9 +151,13 @@ test("getJson rounds no integer in plain text, and gives an imported date as a s
 test("a .env file has the names that keva run gives, and one for Docker keeps its own", async (t) => {
   const stdin = "api-key=s\n";
   const { stderr } = await t.keva("import --prefix a/ --format env", { stdin });
-  assert.match(stderr, /api-key is no name for a shell, and would be exported as API_KEY/);
+  assert.match(stderr, /api-key is no name for a shell, and would be API_KEY/);
+  assert.doesNotMatch(stderr, /docker/, "that format would store the quotes of the file");
   await t.keva("import --prefix a/ --format docker", { stdin });
-  assert.match((await t.keva("export a/ --format env")).stderr, /would be exported as API_KEY/);
+  assert.match(
+    (await t.keva("export a/ --format env")).stderr,
+    /API_KEY.*--format docker keeps it/,
+  );
   assert.equal((await t.keva("export a/ --format env --lossy")).stdout, "API_KEY=s\n");
   assert.equal((await t.keva("export a/ --format docker")).stdout, stdin);
 });
