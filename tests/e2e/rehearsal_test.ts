@@ -44,3 +44,17 @@ Deno.test("faultOf(): a planned event may do no harm, and a failure no more than
   assert.ok(!passes(false, saw(1, "lost"), saw(1), saw(1)));
   assert.ok(!passes(false, saw(1), saw(1), saw(1, "lost")));
 });
+
+Deno.test("faultOf(): excuses only the errors that an earlier release is known to cause", () => {
+  const passes = (harm: Harm) =>
+    faultOf({
+      event: "",
+      program: "",
+      isPlanned: true,
+      knownErrors: /stopped/,
+      keva: { pauseMs: 0, harms: [harm] },
+    }) === undefined;
+  assert.ok(passes({ kind: "error", text: "server stopped" }));
+  assert.ok(!passes({ kind: "error", text: "deadline" }));
+  assert.ok(!passes({ kind: "lost", text: "server stopped" }));
+});

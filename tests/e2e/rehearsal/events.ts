@@ -18,6 +18,8 @@ export type Event = {
   readonly startsAll?: boolean;
   /** How much longer than on etcd these programs may pause, in place of the usual margin. */
   readonly chanceMs?: Readonly<Record<string, number>>;
+  /** The errors of these programs that an earlier release causes. They are shown, and fail nothing. */
+  readonly knownErrors?: Readonly<Record<string, RegExp>>;
   readonly run: (cluster: InUse) => Promise<void>;
 };
 
@@ -40,7 +42,11 @@ const killed: Outage = ({ store }, node, isOut) => isOut ? store.kill(node) : st
 const frozen: Outage = ({ store }, node, isOut) => store.setFrozen(node, isOut);
 const cutOff: Outage = ({ site }, node, isOut) => site.machines.setConnected(node, !isOut);
 
-export const UPGRADE = planned("upgrade", upgrade);
+export const UPGRADE: Event = {
+  ...planned("upgrade", upgrade),
+  // A drained node of 0.4.0 refuses these clients, which stay with it until it stops.
+  knownErrors: { "Java gRPC": /UNAVAILABLE: etcdserver: server stopped/ },
+};
 const RESTART = planned("rolling restart", restart);
 const FROZEN_FAILOVER = {
   ...silence("failover, frozen", (cluster) => failOver(cluster, frozen)),

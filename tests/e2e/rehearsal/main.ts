@@ -139,14 +139,18 @@ try {
   console.error(error);
   isComplete = false;
 }
-const cells = events.flatMap(({ name: event, isPlanned, isSilent, chanceMs }) =>
+const cells = events.flatMap(({ name: event, isPlanned, isSilent, chanceMs, knownErrors }) =>
   programs.flatMap((program): Cell[] => {
     const keva = testimonies.get(["Keva", event, program.name].join());
     const equalLoad = testimonies.get([EQUAL_LOAD, event, program.name].join());
     const etcd = testimonies.get(["etcd", event, counterpartOf(program).name].join());
     const alike = events.filter((other) => program.runsOnEtcd && isSilent && other.isSilent)
       .flatMap(({ name }) => testimonies.get(["etcd", name, program.name].join()) ?? []);
-    const rules = { isPlanned, chanceMs: chanceMs?.[program.name] };
+    const rules = {
+      isPlanned,
+      chanceMs: chanceMs?.[program.name],
+      knownErrors: knownErrors?.[program.name],
+    };
     return keva ? [{ event, program: program.name, ...rules, keva, equalLoad, etcd, alike }] : [];
   })
 );

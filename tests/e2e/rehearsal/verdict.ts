@@ -10,6 +10,8 @@ export type Cell = {
   readonly isPlanned: boolean;
   /** Replaces {@link CHANCE_MS} for this cell. */
   readonly chanceMs?: number | undefined;
+  /** Errors that an earlier release causes. */
+  readonly knownErrors?: RegExp | undefined;
   readonly keva: Testimony;
   /** From a run with only the programs that etcd carries too. Its pause is the one to compare. */
   readonly equalLoad?: Testimony | undefined;
@@ -31,7 +33,9 @@ export function faultOf(cell: Cell): string | undefined {
   const { isPlanned, equalLoad, etcd, alike = [], chanceMs = CHANCE_MS } = cell;
   const keva = {
     pauseMs: (equalLoad ?? cell.keva).pauseMs,
-    harms: cell.keva.harms.concat(equalLoad?.harms ?? []),
+    harms: cell.keva.harms.concat(equalLoad?.harms ?? []).filter(({ kind, text }) =>
+      kind !== "error" || !cell.knownErrors?.test(text)
+    ),
   };
   if (isPlanned && keva.harms.length > 0) return "a planned event did harm";
   // Without etcd's result, a planned event is expected to cause no pause.
