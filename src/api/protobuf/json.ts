@@ -187,7 +187,8 @@ class Texts {
     else if (type === "bytes") this.#addBytes(value as Uint8Array);
     else if (type === "bool" || type === "string" || type === "uint32") {
       this.#text += JSON.stringify(value);
-    } else this.#text += `"${names?.[value as number] ?? value}"`;
+    } else if (names) this.#text += JSON.stringify(names[value as number] ?? value);
+    else this.#text += `"${value}"`;
   }
 
   /** A long value is encoded in slices, because short strings are collected much sooner. */
