@@ -6,7 +6,7 @@
 import type { Server } from "node:tls";
 
 /** Only versions that are known to have the defect, since any other would then trust no client. */
-const AFFECTED = /^2\.(8\.\d+|9\.(\d|10))$/;
+const AFFECTED = /^2\.(8\.\d+|9\.(\d|1[01]))$/;
 
 type Internals = { readonly _sharedCreds: { readonly context: { readonly ca?: unknown } } };
 
