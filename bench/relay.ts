@@ -51,14 +51,17 @@ export class Relay {
   async #forward(from: Deno.TcpConn, to: Deno.TcpConn): Promise<void> {
     to.setNoDelay(true);
     const buffer = new Uint8Array(CHUNK_BYTES);
-    const queue = new WritableStream<{ bytes: Uint8Array; dueAt: number }>({
-      write: async ({ bytes, dueAt }) => {
-        const micros = Math.ceil((dueAt - performance.now()) * 1000);
-        if (micros > 0) await this.#libc.symbols.usleep(micros);
-        for (let sent = 0; sent < bytes.length;) sent += await to.write(bytes.subarray(sent));
+    const queue = new WritableStream<{ bytes: Uint8Array; dueAt: number }>(
+      {
+        write: async ({ bytes, dueAt }) => {
+          const micros = Math.ceil((dueAt - performance.now()) * 1000);
+          if (micros > 0) await this.#libc.symbols.usleep(micros);
+          for (let sent = 0; sent < bytes.length;) sent += await to.write(bytes.subarray(sent));
+        },
+        close: () => to.closeWrite(),
       },
-      close: () => to.closeWrite(),
-    }, { highWaterMark: CHUNKS_MAX }).getWriter();
+      { highWaterMark: CHUNKS_MAX },
+    ).getWriter();
     for (let count; (count = await from.read(buffer).catch(() => null)) !== null;) {
       const dueAt = performance.now() + this.#route.roundTripMs / 2;
       // A failed write also rejects `ready` and `close`.

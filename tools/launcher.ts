@@ -124,8 +124,8 @@ if [ ! -d "$keva_filled/done" ] && { [ -w "$DENO_DIR" ] || [ -w "$keva_library" 
   umask 022
   command -p mkdir -p "$keva_filled" 2> /dev/null && [ -w "$keva_filled" ] &&
     "$keva_library/deno" run ${
-    flags.join(" ")
-  } "$keva_library/${CACHE_FILLER}" < /dev/null > /dev/null 2>&1 &&
+      flags.join(" ")
+    } "$keva_library/${CACHE_FILLER}" < /dev/null > /dev/null 2>&1 &&
     command -p mkdir -p "$keva_filled/done" 2> /dev/null
 ) fi
 exec "$keva_library/deno" run ${flags.join(" ")} "$keva_library/${MAIN_MODULE}" "$@"

@@ -22,11 +22,10 @@ export async function filesOf(
   await clock.advance(1_000);
   const disk = new SimDisk();
   disk.makeDirectory("/b");
-  const store = openStore({ kind: "path", path: "/b" }, {
-    ports: { clock, disk, hash },
-    settings: {},
-    outside: { web: fetch, variables: {} },
-  });
+  const store = openStore(
+    { kind: "path", path: "/b" },
+    { ports: { clock, disk, hash }, settings: {}, outside: { web: fetch, variables: {} } },
+  );
   const [id, encryption] = [node.parts.origin() as string, { age, recipients }];
   const how = { hash, encryption, pause: () => Promise.resolve() };
   const changes = new ChangeKeeper({

@@ -17,13 +17,16 @@ export function abortableBody(
   const cancel = (): Promise<void> => reader.cancel().catch(() => {}); // rejects on a failed stream
   signal.addEventListener("abort", cancel, { once: true });
   if (signal.aborted) void cancel();
-  return new ReadableStream({
-    async pull(stream) {
-      const { done, value } = await reader.read();
-      signal.throwIfAborted(); // a cancelled body looks complete
-      if (done) stream.close();
-      else stream.enqueue(value);
+  return new ReadableStream(
+    {
+      async pull(stream) {
+        const { done, value } = await reader.read();
+        signal.throwIfAborted(); // a cancelled body looks complete
+        if (done) stream.close();
+        else stream.enqueue(value);
+      },
+      cancel,
     },
-    cancel,
-  }, { highWaterMark: 0 });
+    { highWaterMark: 0 },
+  );
 }

@@ -289,11 +289,13 @@ async function operatorToken(
   const temporary = `${path}.new`;
   try {
     if (token === undefined) [temporary, path].forEach((one) => ports.disk.remove(one));
-    else {await replaceFileEvenIfFull(
+    else {
+      await replaceFileEvenIfFull(
         ports.disk,
         { path, temporary },
         utf8(`${token.text.reveal()}\n`),
-      );}
+      );
+    }
     return ok(token);
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;

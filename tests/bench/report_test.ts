@@ -75,11 +75,10 @@ for (const [goal, values, reached] of GOALS) {
 }
 
 Deno.test("the table of comparisons shows missed goals and missing figures", () => {
-  const goal: Goal[] = [{ of: "ratio", relation: "≥", bound: 2 }, {
-    of: "floor",
-    relation: "≥",
-    bound: 0.8,
-  }];
+  const goal: Goal[] = [
+    { of: "ratio", relation: "≥", bound: 2 },
+    { of: "floor", relation: "≥", bound: 0.8 },
+  ];
   const short = compare({ name: "writes", goal, values: { keva: [25], etcd: [10], floor: [50] } });
   const alone = compare({ name: "reads", goal, values: { keva: [25] } });
   const table = comparisonTable([short, alone], ["keva", "etcd", "floor"]);

@@ -101,17 +101,19 @@ Deno.test("KevaClient.put() sends the unchanged bytes and the condition", async 
   await keva.put(KEY, VALUE, { ifRevision: 7, contentType: "text/plain", ...alone });
   assert.deepEqual(calls[0]?.body, VALUE);
   assert.equal(calls[0]?.method, "PUT");
-  assert.deepEqual([...calls[0]?.headers ?? []], [
-    ["content-type", "application/octet-stream"],
-    ["idempotency-key", "k1"],
-    ["if-none-match", "*"],
-    ["keva-keep-type", "true"],
-  ]);
-  assert.deepEqual([...calls[1]?.headers ?? []], [
-    ["content-type", "text/plain"],
-    ["if-match", '"7"'],
-    ["keva-keep-type", "false"],
-  ]);
+  assert.deepEqual(
+    [...calls[0]?.headers ?? []],
+    [
+      ["content-type", "application/octet-stream"],
+      ["idempotency-key", "k1"],
+      ["if-none-match", "*"],
+      ["keva-keep-type", "true"],
+    ],
+  );
+  assert.deepEqual(
+    [...calls[1]?.headers ?? []],
+    [["content-type", "text/plain"], ["if-match", '"7"'], ["keva-keep-type", "false"]],
+  );
 });
 
 Deno.test("KevaClient.put() sends the lifetime of an item, and get() returns its expiry time", async () => {
@@ -276,14 +278,17 @@ Deno.test("KevaClient.put() reports a failed condition without trying other node
   );
   const error = await failure(keva.put(KEY, VALUE, { ifRevision: 2 }));
   const { code, effect, message, next, status, revision } = error;
-  assert.deepEqual({ code, effect, message, next, status, revision }, {
-    code: "conditionFailed",
-    effect: "none",
-    message: "No.",
-    next: "Go.",
-    status: 412,
-    revision: 3,
-  });
+  assert.deepEqual(
+    { code, effect, message, next, status, revision },
+    {
+      code: "conditionFailed",
+      effect: "none",
+      message: "No.",
+      next: "Go.",
+      status: 412,
+      revision: 3,
+    },
+  );
   assert.equal(calls.length, 1);
 });
 

@@ -47,11 +47,10 @@ test("an update keeps type and lifetime, and stores nothing doubtful", async (ke
   }
   await assert.rejects(keva.update("n", () => Promise.reject(new RangeError())), RangeError);
   const after = await keva.get("n");
-  assert.deepEqual([after?.text(), after?.contentType, after?.expiresMs], [
-    "6",
-    before?.contentType,
-    before?.expiresMs,
-  ]);
+  assert.deepEqual(
+    [after?.text(), after?.contentType, after?.expiresMs],
+    ["6", before?.contentType, before?.expiresMs],
+  );
   await keva.put("version", "1.10");
   await keva.update("version", (same) => same, { timeoutMs: Infinity, ttlMs: 600_000 });
   assert.equal((await keva.get("version"))?.text(), "1.10");
@@ -191,9 +190,16 @@ test("programs can add fields of their own to items", async (keva) => {
 
 test("an update stores a new word without quotes, and each value keeps its meaning", async (keva) => {
   for (
-    const [key, value] of [["a", 1], ["a", "fast"], ["b", "x"], ["b", "5"], ["c", "none"], ["c", [
-      1,
-    ]]] as const
+    const [key, value] of [
+      ["a", 1],
+      ["a", "fast"],
+      ["b", "x"],
+      ["b", "5"],
+      ["c", "none"],
+      ["c", [
+        1,
+      ]],
+    ] as const
   ) {
     await keva.update(`p/${key}`, () => value);
   }
@@ -202,10 +208,10 @@ test("an update stores a new word without quotes, and each value keeps its meani
     "5",
     "[1]",
   ]);
-  assert.deepEqual([(await keva.getJson("p/a"))?.value, (await keva.get("p/b"))?.json()], [
-    "fast",
-    "5",
-  ]);
+  assert.deepEqual(
+    [(await keva.getJson("p/a"))?.value, (await keva.get("p/b"))?.json()],
+    ["fast", "5"],
+  );
   assert.equal(await keva.update("p/b", (same) => same), "5");
   assert.deepEqual((await keva.live("p/")).value, { a: "fast", b: "5", c: [1] });
 });
@@ -285,12 +291,15 @@ test("a registration keeps its new value, and leaves a successor alone", async (
 
 test("a slow onChange does not leave its old value applied", async (keva) => {
   const [slow, applied] = [Promise.withResolvers<void>(), [] as unknown[]];
-  await keva.live<number>({ key: "n" }, {
-    async onChange(n) {
-      if (n === 1) await slow.promise;
-      applied.push(n);
+  await keva.live<number>(
+    { key: "n" },
+    {
+      async onChange(n) {
+        if (n === 1) await slow.promise;
+        applied.push(n);
+      },
     },
-  });
+  );
   for (const n of [1, 2]) await keva.putJson("n", n);
   await until("the later call ends", () => applied.length === 1);
   slow.resolve();

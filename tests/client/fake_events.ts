@@ -8,13 +8,16 @@ export function eventStream(
   headers: Record<string, string> = {},
 ): Response {
   const rest = [...pieces];
-  const body = new ReadableStream<Uint8Array<ArrayBuffer>>({
-    pull(controller) {
-      const piece = rest.shift();
-      if (piece === undefined) controller.error(new TypeError("the connection broke"));
-      else controller.enqueue(utf8(piece) as Uint8Array<ArrayBuffer>);
+  const body = new ReadableStream<Uint8Array<ArrayBuffer>>(
+    {
+      pull(controller) {
+        const piece = rest.shift();
+        if (piece === undefined) controller.error(new TypeError("the connection broke"));
+        else controller.enqueue(utf8(piece) as Uint8Array<ArrayBuffer>);
+      },
     },
-  }, { highWaterMark: 0 });
+    { highWaterMark: 0 },
+  );
   return new Response(body, { headers: { "content-type": "text/event-stream", ...headers } });
 }
 

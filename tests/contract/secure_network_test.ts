@@ -258,8 +258,8 @@ Deno.test("secureNetwork takes no certificate of a public authority for that of 
     import.meta.resolve("../../src/server/platform/mod.ts")
   }";
     await secureNetwork.as(${
-    JSON.stringify(b.pem)
-  }).dial(${address}, 60_000, Uint8Array.of(${a.key}))
+      JSON.stringify(b.pem)
+    }).dial(${address}, 60_000, Uint8Array.of(${a.key}))
       .then(() => console.log("connected"), ({ code }) => console.log(code));`;
   const args = ["eval", "--no-check", "--cert", trusted, program];
   const { stdout } = await new Deno.Command(Deno.execPath(), { args }).output();

@@ -165,10 +165,10 @@ testWith(
     assert.match(overtaken.stderr, /faster than it can be read; stop its writers\n$/);
 
     const stopped = await backUp(args, (page, { raise }) => void (page === 2 && raise("SIGINT")));
-    assert.deepEqual([stopped.stderr, stopped.files], [
-      "keva: interrupted; nothing was written\n",
-      [],
-    ]);
+    assert.deepEqual(
+      [stopped.stderr, stopped.files],
+      ["keva: interrupted; nothing was written\n", []],
+    );
 
     const proxy = new TcpProxy({
       port: 0,

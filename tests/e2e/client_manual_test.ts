@@ -62,8 +62,10 @@ Deno.test(
       await assert.rejects(shop.live("other/"), { status: 403 });
       // An import needs the quota of the whole cluster too, which is stored once there is some data.
       for (let at = 0; at < 17; at++) await shop.put(`shop/large/${at}`, new Uint8Array(2 ** 20));
-      await until("the quota is known", async () =>
-        (await shop.historyRoom({ prefix: "shop/" })).quotas?.length === 1);
+      await until(
+        "the quota is known",
+        async () => (await shop.historyRoom({ prefix: "shop/" })).quotas?.length === 1,
+      );
       assert.deepEqual((await shop.historyRoom({ prefix: "other/" })).quotas, []);
     }),
 );

@@ -98,8 +98,10 @@ for (const nodes of [1, 3]) {
         const stored: string[] = [];
         await write(cluster, stored, 160);
         for (const disk of disks) {
-          await until("the spare file is written", () =>
-            Deno.statSync(`${disk}/data/spare`).size >= 5 * MIB);
+          await until(
+            "the spare file is written",
+            () => Deno.statSync(`${disk}/data/spare`).size >= 5 * MIB,
+          );
         }
         for (const disk of disks) {
           takeFreeSpace(disk);

@@ -108,15 +108,10 @@ clusterTest("HTTP/2: curl and h2load", {
   assert.equal(await curl("-o", "b.snap", `${base}/v1/backup`), "2 200");
   assert.equal((await cluster.keva(["backup", "verify", "b.snap"])).code, 0);
   for (
-    const [count, ...more] of [["5000", `${url}-absent`], [
-      "40",
-      "-w",
-      "12",
-      "-W",
-      "16",
-      "--header-table-size=0",
-      url,
-    ]]
+    const [count, ...more] of [
+      ["5000", `${url}-absent`],
+      ["40", "-w", "12", "-W", "16", "--header-table-size=0", url],
+    ]
   ) {
     const report = await printed("h2load", { args: ["-c4", "-m100", `-n${count}`, ...more] });
     assert.match(report, new RegExp(`${count} succeeded, 0 failed`));

@@ -81,10 +81,12 @@ clusterTest("web UI: keys are browsed by folders", OPTIONS, async ({ cluster }) 
 
   await visit.go("#/keys?prefix=users/");
   for (
-    const [from, button] of [[0, "Next"], [50, "Next"], [100, "Previous"], [
-      50,
-      "Previous",
-    ]] as const
+    const [from, button] of [
+      [0, "Next"],
+      [50, "Next"],
+      [100, "Previous"],
+      [50, "Previous"],
+    ] as const
   ) {
     await lists(visit, users.slice(from, from + 50));
     await visit.button(button).click();

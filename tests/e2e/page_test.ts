@@ -152,10 +152,10 @@ async function restoring({ browser, client, n1 }: Stage): Promise<void> {
   await visit.button("Restore").click();
   await visit.missing("as it was at revision");
   const restored = await client.get("undo/app.yaml");
-  assert.deepEqual([restored && textOf(restored.value), restored?.contentType], [
-    lines,
-    "text/yaml",
-  ]);
+  assert.deepEqual(
+    [restored && textOf(restored.value), restored?.contentType],
+    [lines, "text/yaml"],
+  );
   await visit.close();
 }
 

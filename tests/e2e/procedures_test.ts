@@ -341,9 +341,12 @@ clusterTest("docs/runbooks.md: a node has wrong data", {
 });
 
 Deno.test("the steps for clusters with their own keva.toml: every command was run", () => {
-  assert.deepEqual([
-    ...areMet(CURL) ? manual.left : [],
-    ...areMet(...releaseNeeds(RELEASE)) ? upgrades.left : [],
-    ...areMet(LINUX) ? ownFileCommandsLeft : [],
-  ], []);
+  assert.deepEqual(
+    [
+      ...areMet(CURL) ? manual.left : [],
+      ...areMet(...releaseNeeds(RELEASE)) ? upgrades.left : [],
+      ...areMet(LINUX) ? ownFileCommandsLeft : [],
+    ],
+    [],
+  );
 });

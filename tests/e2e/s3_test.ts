@@ -58,10 +58,10 @@ clusterTest("MinIO with Object Lock takes small and large backups, by a profile 
   await assert.rejects(keva(`backup ${file}`), /exists already/);
   assert.equal(await keva(`backup print ${file}`), await keva("export"));
   assert.match(await keva(`restore ${file} -i n1 -w new`), /^Restored 7 items/);
-  assert.deepEqual([(await minio.versions("locked")).length, await minio.uploads("locked")], [
-    2,
-    0,
-  ]);
+  assert.deepEqual(
+    [(await minio.versions("locked")).length, await minio.uploads("locked")],
+    [2, 0],
+  );
 });
 
 clusterTest("rclone serve s3 takes small and large backups", {
@@ -119,14 +119,17 @@ testWith("MinIO by virtual hosts: a discarded file is gone, or named", [MINIO], 
   using client = Deno.createHttpClient({ proxy });
   for (const bucket of ["plain", "versioned", "locked"] as const) {
     await minio.makeBucket(bucket, bucket);
-    const store = openStore({ kind: "s3", bucket, key: "a b" }, {
-      ports: { clock: systemClock(), disk: nativeDisk(), hash: nativeHash() },
-      settings: { endpoint: `http://${MINIO_DOMAIN}:${minio.port}`, addressing: "virtual" },
-      outside: {
-        variables: minio.variables,
-        web: (url, init) => fetch(url, { ...init, client }),
+    const store = openStore(
+      { kind: "s3", bucket, key: "a b" },
+      {
+        ports: { clock: systemClock(), disk: nativeDisk(), hash: nativeHash() },
+        settings: { endpoint: `http://${MINIO_DOMAIN}:${minio.port}`, addressing: "virtual" },
+        outside: {
+          variables: minio.variables,
+          web: (url, init) => fetch(url, { ...init, client }),
+        },
       },
-    });
+    );
     const said: string[] = [];
     for (const size of [9, 6 * MIB]) {
       const file = await store.write(`f ${size}+\x01`, content(size));

@@ -80,10 +80,15 @@ Deno.test("the parsers that the state machine calls give what format level 5 has
 
 Deno.test("no value of the greatest length makes a parser of the state machine throw", () => {
   for (
-    const [start, part] of [["", "["], ["[", "a"], ["[", "a:"], ['["', "\\n"], ["[", "''"], [
-      "0x",
-      "f",
-    ], ["[", " "]] as const
+    const [start, part] of [
+      ["", "["],
+      ["[", "a"],
+      ["[", "a:"],
+      ['["', "\\n"],
+      ["[", "''"],
+      ["0x", "f"],
+      ["[", " "],
+    ] as const
   ) {
     for (const length of [LINE_LENGTH_MAX, limits.valueBytesCeiling]) {
       const value = utf8(start + part.repeat((length - 2) / part.length));

@@ -65,11 +65,14 @@ export async function opened(
   { hasKey = true, key = "key", backupId = "", ...options }: PlaceOptions,
 ) {
   const clock = { ...systemClock(), after: () => ({ cancel() {} }) };
-  const store = openStore({ kind: "path", path: BACKUPS }, {
-    ports: { clock, disk, hash },
-    settings: {},
-    outside: { web: () => Promise.reject(new Error("nothing is outside")), variables: {} },
-  });
+  const store = openStore(
+    { kind: "path", path: BACKUPS },
+    {
+      ports: { clock, disk, hash },
+      settings: {},
+      outside: { web: () => Promise.reject(new Error("nothing is outside")), variables: {} },
+    },
+  );
   const clusters = valueOf(await listClusters(store)).filter(({ id }) =>
     id.startsWith(backupId.slice(0, 8))
   );

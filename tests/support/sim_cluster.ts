@@ -212,11 +212,14 @@ export class SimCluster {
     const { backup } = this.#options;
     const backupDisk = this.unmounted.has(id) ? undefined : this.#options.backupDisk;
     if (backup !== undefined && backupDisk === undefined) disk.makeDirectory(BACKUPS);
-    const store = openStore({ kind: "path", path: BACKUPS }, {
-      ports: { clock, disk: backupDisk === undefined ? disk : host.mount(backupDisk), hash },
-      settings: {},
-      outside: { web: () => Promise.reject(new Error("nothing is outside")), variables: {} },
-    });
+    const store = openStore(
+      { kind: "path", path: BACKUPS },
+      {
+        ports: { clock, disk: backupDisk === undefined ? disk : host.mount(backupDisk), hash },
+        settings: {},
+        outside: { web: () => Promise.reject(new Error("nothing is outside")), variables: {} },
+      },
+    );
     const recipients = this.recipients.has(id) ? this.recipients.get(id) : this.#options.recipients;
     const endpoint = simEndpoint(network, this.keyOf(id), clock);
     this.endpoints.set(id, endpoint);

@@ -50,13 +50,18 @@ export class StoredBackup {
   ): ReturnType<typeof restoreNode> {
     const digest = (await this.load()).state.digest();
     const random = new SeededRandom(Math.floor(cluster.clock.now()) + cluster.ids.indexOf(id));
-    return await cluster.wait(restoreNode({
-      ports: { clock: cluster.clock, disk: cluster.disk(id), hash, random },
-      ...cluster.configOf(id),
-      ...options,
-      clusterName: "sim",
-      directory: "data",
-      pause: () => Promise.resolve(),
-    }, { ...this.#source, digest }));
+    return await cluster.wait(
+      restoreNode(
+        {
+          ports: { clock: cluster.clock, disk: cluster.disk(id), hash, random },
+          ...cluster.configOf(id),
+          ...options,
+          clusterName: "sim",
+          directory: "data",
+          pause: () => Promise.resolve(),
+        },
+        { ...this.#source, digest },
+      ),
+    );
   }
 }

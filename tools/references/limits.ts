@@ -28,10 +28,12 @@ that has sent long requests over TLS counts as three.`;
 const MEMORIES_MIB = [256, 512, 1_024, 2_048, 4_096, 16_384];
 
 const SIZES = [["MiB", 2 ** 20], ["KiB", 2 ** 10], ["bytes", 1]] as const;
-const TIMES = [["years", 365 * 86_400e3], ["days", 86_400e3], ["hours", 3_600e3], [
-  "s",
-  1e3,
-]] as const;
+const TIMES = [
+  ["years", 365 * 86_400e3],
+  ["days", 86_400e3],
+  ["hours", 3_600e3],
+  ["s", 1e3],
+] as const;
 
 export function limitsPage(): string {
   const rows = Object.entries(groups()).flatMap((

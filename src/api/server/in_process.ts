@@ -103,15 +103,18 @@ export class InProcessHttp {
       stream.end();
     };
     signal.addEventListener("abort", end);
-    return new ReadableStream<Uint8Array>({
-      async pull(controller): Promise<void> {
-        const bytes = await stream.next();
-        if (bytes !== null) return controller.enqueue(bytes.slice());
-        end();
-        controller.close();
+    return new ReadableStream<Uint8Array>(
+      {
+        async pull(controller): Promise<void> {
+          const bytes = await stream.next();
+          if (bytes !== null) return controller.enqueue(bytes.slice());
+          end();
+          controller.close();
+        },
+        cancel: end,
       },
-      cancel: end,
-    }, { highWaterMark: 0 });
+      { highWaterMark: 0 },
+    );
   }
 }
 

@@ -13,9 +13,11 @@ export function dotnetVariables(entry: Entry): Pick<Entry, "name" | "value">[] {
   const open: [string, unknown][] = [[name, JSON.parse(json, asText)]];
   for (const [path, value] of open) {
     if (typeof value === "string") variables.push({ name: allowedName(path), value: utf8(value) });
-    else {for (const [at, one] of Object.entries(value as object)) {
+    else {
+      for (const [at, one] of Object.entries(value as object)) {
         open.push([`${path}__${at}`, one]);
-      }}
+      }
+    }
   }
   return variables;
 }

@@ -75,10 +75,10 @@ export async function compareWithBackup(
     if (before?.lease !== undefined && !alive.has(before.lease)) {
       alive.set(before.lease, await isAlive(client, before.lease));
     }
-    const kept = keptReason({ key, before, after }, {
-      nowMs,
-      hasEnded: (side) => side === "before" && !alive.get(before?.lease ?? ""),
-    });
+    const kept = keptReason(
+      { key, before, after },
+      { nowMs, hasEnded: (side) => side === "before" && !alive.get(before?.lease ?? "") },
+    );
     const hasLapsed = after === null && expiresMs <= nowMs;
     const hasChanged = !hasLapsed && atEnd !== null && atEnd !== (after?.revision ?? 0);
     await visit({

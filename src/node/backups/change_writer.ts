@@ -380,10 +380,11 @@ export class ChangeWriter {
       last: { index, term },
       digest: kv.digest(),
       reversals: kv.timeSetting.reversals ?? [],
-      entries: committedEntries(this.#context, { first: through + 1, last: index }, {
-        pause,
-        onGone,
-      }),
+      entries: committedEntries(
+        this.#context,
+        { first: through + 1, last: index },
+        { pause, onGone },
+      ),
     }, {
       atMs: nowMs(),
       termMark: termMarkAt(this.#context, index),

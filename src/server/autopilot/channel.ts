@@ -60,12 +60,15 @@ export class AutopilotRpcChannel {
         (request?.kind === "apply" && isNodeName(request.name));
       return encodeMessage(isValid ? await answer(request) : refusal("the request is not valid"));
     };
-    return this.#current.endpoint.listen({ host, port }, {
-      trusted: [this.#current.key],
-      accept: (connection, key) =>
-        void answerCall({ ports, self: role("replica") }, { connection, key }, answerBytes),
-      refused: () => {}, // the calling replica reports the refusal
-    });
+    return this.#current.endpoint.listen(
+      { host, port },
+      {
+        trusted: [this.#current.key],
+        accept: (connection, key) =>
+          void answerCall({ ports, self: role("replica") }, { connection, key }, answerBytes),
+        refused: () => {}, // the calling replica reports the refusal
+      },
+    );
   }
 
   /** Sends `request` to another autopilot. Fails unless the answer is of the `expected` kind. */

@@ -77,14 +77,17 @@ function inspectOne(options: InspectOptions, context: SegmentContext): LastValid
   // If the file was renamed, its sequence number is taken from its header.
   const named = context.named ?? sequenceInHead(bytes.value);
   let seed: number | undefined;
-  let walk = walkSegment({ ...context, bytes: bytes.value, hash, named }, {
-    head(head, frame) {
-      seed = recordsChecksumSeed(hash, head.directory);
-      printHead(print, head, frame);
-      return ok();
+  let walk = walkSegment(
+    { ...context, bytes: bytes.value, hash, named },
+    {
+      head(head, frame) {
+        seed = recordsChecksumSeed(hash, head.directory);
+        printHead(print, head, frame);
+        return ok();
+      },
+      records: (frame, offset) => printRecords(options, frame, offset),
     },
-    records: (frame, offset) => printRecords(options, frame, offset),
-  });
+  );
   if (walk.row.action !== "refuse" && walk.end !== undefined && !context.newerSegments) {
     const judged = checkForLostLogTail(walk.end, context.synced);
     if (judged.row.action === "refuse") walk = { ...walk, ...judged };

@@ -24,11 +24,11 @@ async function write(client: Http2Client, message: Encodable<typeof WRITE_INPUT>
 
 http2Test("KV Connect: the highest common version is chosen", {}, async (client) => {
   for (
-    const [offer, version, url] of [["", 1, "http://n1/deno/db"], ["1,2", 2, "/deno/db"], [
-      "3,4,1",
-      3,
-      "/deno/db",
-    ]]
+    const [offer, version, url] of [
+      ["", 1, "http://n1/deno/db"],
+      ["1,2", 2, "/deno/db"],
+      ["3,4,1", 3, "/deno/db"],
+    ]
   ) {
     const body = offer === "" ? "" : `{"supportedVersions":[${offer}]}`;
     const metadata = JSON.parse((await client.ask("POST /deno/db", { body })).body);
@@ -67,9 +67,12 @@ http2Test(
       /^400 .*Queues are not/,
     );
     for (
-      const wrong of [{ type: 7 }, { sumClamp: true }, { value: { encoding: ValueEncoding.u64 } }, {
-        key: item(""),
-      }]
+      const wrong of [
+        { type: 7 },
+        { sumClamp: true },
+        { value: { encoding: ValueEncoding.u64 } },
+        { key: item("") },
+      ]
     ) {
       assert.match(await write(client, { mutations: [{ ...SET, ...wrong }] }), /^400/);
     }

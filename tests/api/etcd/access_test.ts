@@ -235,10 +235,10 @@ accessTest(
 
     await administer(harness, "POST /v1/policy", { rule: "p, ann, more/, consume" });
     const [ended] = await call.take(2_000);
-    assert.deepEqual([ended?.canceled, ended?.compact_revision], [
-      true,
-      harness.replica.state.applied,
-    ]);
+    assert.deepEqual(
+      [ended?.canceled, ended?.compact_revision],
+      [true, harness.replica.state.applied],
+    );
     assert.deepEqual((await unaffected.take()).map(({ canceled }) => canceled), [false]);
     await administer(harness, "POST /v1/policy", { rule: "p, ann, app/z, consume, deny" });
     assert.deepEqual((await unaffected.take(2_000)).map(({ canceled }) => canceled), [true]);

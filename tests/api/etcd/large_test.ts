@@ -25,10 +25,10 @@ etcdTest("the chunks of RangeStream make up the answer of Range", {}, async (etc
     const call = etcd.open("KV/RangeStream").send(ask).endRequest().allow(1e7);
     const chunks = (await call.take(100)).map(({ range_response }) => range_response);
     assert.deepEqual({ ...chunks.at(-1), kvs: chunks.flatMap(({ kvs }) => kvs) }, whole);
-    assert.deepEqual([call.status, chunks.length], [
-      "0",
-      Math.ceil(whole!.kvs.length / 1_000) || 1,
-    ]);
+    assert.deepEqual(
+      [call.status, chunks.length],
+      ["0", Math.ceil(whole!.kvs.length / 1_000) || 1],
+    );
     assert.ok(chunks.slice(0, -1).every(({ header, count }) => header.revision + count === 0));
   }
   assert.match(
@@ -43,9 +43,11 @@ etcdTest(
   (etcd, harness) =>
     withLimits({ transactionItemsMax: 50, revisionChangesMax: 100 }, async () => {
       fill(harness, 300);
-      const ranges = [DIRECTORY, { ...DIRECTORY, range_end: bytes("d/1000080") }, {
-        key: bytes("e"),
-      }];
+      const ranges = [
+        DIRECTORY,
+        { ...DIRECTORY, range_end: bytes("d/1000080") },
+        { key: bytes("e") },
+      ];
       const watch = etcd.open("Watch/Watch").send(
         ...ranges.map((keys) => ({ create_request: keys })),
       );
@@ -186,10 +188,10 @@ etcdTest("Snapshot sends a backup of a length that etcdctl accepts", {}, async (
   assert.equal(file.length % 512, 32);
   assert.equal(messages.findIndex((one) => one.remaining_bytes === 0), messages.length - 1);
   const check = (content: Uint8Array) =>
-    checkBackup({ path: "etcd.db", chunks: ReadableStream.from([content]) }, {
-      hash: nativeHash(),
-      pause: () => Promise.resolve(),
-    });
+    checkBackup(
+      { path: "etcd.db", chunks: ReadableStream.from([content]) },
+      { hash: nativeHash(), pause: () => Promise.resolve() },
+    );
   assert.equal(valueOf(await check(file)).size, 50);
   for (const wrong of [file.subarray(0, -1), concat([file, bytes(" ")])]) {
     assert.equal((await check(wrong)).ok, false);

@@ -81,10 +81,13 @@ etcdTest("a waiter keeps its place when its node is drained", {}, async (etcd, h
   const waiter = await lock(etcd, 2n);
   await harness.replica.drain();
   await waiter.take();
-  assert.deepEqual([waiter.status, queueOf(harness)], ["14 etcdserver: server stopped", [
-    "job/1",
-    "job/2",
-  ]]);
+  assert.deepEqual(
+    [waiter.status, queueOf(harness)],
+    ["14 etcdserver: server stopped", [
+      "job/1",
+      "job/2",
+    ]],
+  );
 });
 
 etcdTest("a waiter that hangs up on a drained node leaves the queue", {}, async (etcd, harness) => {
@@ -125,9 +128,12 @@ etcdTest("a caller that cannot see the whole queue cannot join it", {
 }, async (etcd, harness) => {
   await lock(etcd.with({ token: harness.operatorToken }), 1n);
   const refused = await lock(etcd.with({ token: await harness.token("ci") }), 2n);
-  assert.deepEqual([refused.status, queueOf(harness)], ["2 etcdserver: permission denied", [
-    "job/1",
-  ]]);
+  assert.deepEqual(
+    [refused.status, queueOf(harness)],
+    ["2 etcdserver: permission denied", [
+      "job/1",
+    ]],
+  );
 });
 
 etcdTest("Observe reports each leader and each of its values once", {}, async (etcd) => {

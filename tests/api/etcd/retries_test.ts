@@ -99,10 +99,10 @@ etcdTest(
     await put.take();
     replica.failure = null;
     await put.take();
-    assert.deepEqual([refused.status, put.status], [
-      "8 etcdserver: mvcc: database space exceeded",
-      "0",
-    ]);
+    assert.deepEqual(
+      [refused.status, put.status],
+      ["8 etcdserver: mvcc: database space exceeded", "0"],
+    );
   },
 );
 

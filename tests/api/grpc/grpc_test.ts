@@ -26,11 +26,11 @@ http2Test(
   async (client, { replica }) => {
     await call(client, "api.KV/Set", { body: KEY_A }); // a node's first write begins with a read
     for (
-      const [code, effect, status] of [["noLeader", "none", "14"], [
-        "leaderChanged",
-        "unknown",
-        "4",
-      ], ["diskFull", "none", "8"]] as const
+      const [code, effect, status] of [
+        ["noLeader", "none", "14"],
+        ["leaderChanged", "unknown", "4"],
+        ["diskFull", "none", "8"],
+      ] as const
     ) {
       replica.failure = { ...NO_LEADER, code, effect };
       const { fields } = await call(client, "api.KV/Set", { body: KEY_A });

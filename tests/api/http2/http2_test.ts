@@ -220,10 +220,10 @@ http2Test("HTTP/2: too many streams are refused, but every connection gets some"
     return watches.filter(({ reset }) => reset !== Code.refusedStream).length;
   };
   const second = await Http2Client.of(harness);
-  assert.deepEqual([await accepted(client), await accepted(second)], [
-    30,
-    limits.streamsPerConnectionMin,
-  ]);
+  assert.deepEqual(
+    [await accepted(client), await accepted(second)],
+    [30, limits.streamsPerConnectionMin],
+  );
   for (const { socket } of [client, second]) socket.close();
   assert.equal(await accepted(await Http2Client.of(harness)), 30);
 });
@@ -240,9 +240,10 @@ http2Test("HTTP/2: responses that are not read make room for those that are", {
   const other = await Http2Client.of(harness);
   const answer = await other.ask("GET /key/a");
   await client.wait();
-  assert.deepEqual([...new Set(unread.flatMap(({ reset }) => reset ?? []))], [
-    Code.enhanceYourCalm,
-  ]);
+  assert.deepEqual(
+    [...new Set(unread.flatMap(({ reset }) => reset ?? []))],
+    [Code.enhanceYourCalm],
+  );
   assert.equal(answer.reset, undefined);
 });
 
@@ -326,11 +327,10 @@ http2Test(
     await client.wait(500);
     await drained;
     assert.deepEqual(client.goAways.map(({ last }) => last), [STREAM_ID_MAX, early.stream]);
-    assert.deepEqual([watch.isComplete, early.fields[":status"], late.reset], [
-      true,
-      "200",
-      Code.refusedStream,
-    ]);
+    assert.deepEqual(
+      [watch.isComplete, early.fields[":status"], late.reset],
+      [true, "200", Code.refusedStream],
+    );
     assert.equal(harness.replica.commands.length, 1);
   },
 );

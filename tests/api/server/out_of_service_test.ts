@@ -28,10 +28,10 @@ for (const departure of ["drained", "leaving", "stopping"] as const) {
   etcdTest(`a node that is ${departure} serves only who cannot move on`, {}, async (_, harness) => {
     harness.replica.setOutage(outage("stopping"), departure);
     const { applied } = harness.replica.state;
-    assert.deepEqual([await outcomeOf(harness, PUT), await outcomeOf(harness, RANGE)], [
-      503,
-      "closed",
-    ]);
+    assert.deepEqual(
+      [await outcomeOf(harness, PUT), await outcomeOf(harness, RANGE)],
+      [503, "closed"],
+    );
     assert.equal(harness.replica.state.applied, applied);
     assert.equal(await outcomeOf(harness, proxied(request("GET /readyz"))), 503);
     assert.equal(await outcomeOf(harness, request("POST /deno/a")), 200);

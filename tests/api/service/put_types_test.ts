@@ -30,10 +30,10 @@ async function beforeUpgrade() {
 
 Deno.test("before the upgrade, a node keeps types without a command that older nodes lack", async () => {
   const { replica, put } = await beforeUpgrade();
-  assert.deepEqual([await put("flag", "flase"), await put("flag", "false")], [
-    "typeMismatch",
-    "done",
-  ]);
+  assert.deepEqual(
+    [await put("flag", "flase"), await put("flag", "false")],
+    ["typeMismatch", "done"],
+  );
   assert.equal(replica.state.find(utf8("flag"))?.contentType, "application/json");
   assert.doesNotMatch(JSON.stringify(replica.commands), /keepsType/);
 });

@@ -114,11 +114,10 @@ Deno.test("Tab skips the keys in a folder, and a list that is cut short has its 
     assert.deepEqual(await offeredBy(cluster, "get ", { fetch }), ["a/", "a0", "b", "c/"]);
     assert.equal(requests, 1);
     const some = await offeredBy(cluster, "get a/");
-    assert.deepEqual([some.length, some[0], some.at(-1)], [
-      limits.completionsMax,
-      "a/0000",
-      "a/1099",
-    ]);
+    assert.deepEqual(
+      [some.length, some[0], some.at(-1)],
+      [limits.completionsMax, "a/0000", "a/1099"],
+    );
   });
 });
 

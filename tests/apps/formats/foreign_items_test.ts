@@ -53,10 +53,10 @@ Deno.test("ItemReader decodes items in base64", () => {
       kvs: [{ ...NAME, create_revision: 2, mod_revision: 2, version: 1 }, { ...PORT, lease: 0 }],
       count: 2,
     }],
-    "etcdctl get -w json | jq -c .kvs[]": [{ ...NAME, mod_revision: 2 }, {
-      ...PORT,
-      mod_revision: 3,
-    }],
+    "etcdctl get -w json | jq -c .kvs[]": [
+      { ...NAME, mod_revision: 2 },
+      { ...PORT, mod_revision: 3 },
+    ],
     "consul kv export": [[
       { key: "app/name", flags: 0, value: NAME?.value },
       { key: "app/port", flags: 0, value: PORT?.value },

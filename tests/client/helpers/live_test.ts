@@ -187,13 +187,10 @@ Deno.test("a change in a folder of 100,000 names reads only the changed ones", (
   tree.delete("k2");
   tree.members.keys = () => assert.fail("all names were read");
   const after = snapshotOf(tree, "") as Record<string, unknown>;
-  assert.deepEqual([before["k1"], before["k2"], after["k1"], "k2" in after, after["k3"]], [
-    1,
-    2,
-    null,
-    false,
-    3,
-  ]);
+  assert.deepEqual(
+    [before["k1"], before["k2"], after["k1"], "k2" in after, after["k3"]],
+    [1, 2, null, false, 3],
+  );
   assert.equal(
     Object.keys(z.record(z.string(), z.number().nullable()).parse(after)).length,
     99_999,

@@ -183,12 +183,15 @@ Deno.test("KevaClient.watch() fails if no node answers at the start, or if one r
 
 Deno.test("KevaClient.watch() reads only as much as the caller consumes", async () => {
   let pulled = 0;
-  const body = new ReadableStream<Uint8Array<ArrayBuffer>>({
-    pull(controller) {
-      pulled++;
-      controller.enqueue(utf8(put("k", pulled, `${pulled}.0`)) as Uint8Array<ArrayBuffer>);
+  const body = new ReadableStream<Uint8Array<ArrayBuffer>>(
+    {
+      pull(controller) {
+        pulled++;
+        controller.enqueue(utf8(put("k", pulled, `${pulled}.0`)) as Uint8Array<ArrayBuffer>);
+      },
     },
-  }, { highWaterMark: 0 });
+    { highWaterMark: 0 },
+  );
   const response = new Response(body, { headers: { "content-type": "text/event-stream" } });
   const { fetch } = fakeCluster(response);
   const keva = new KevaClient({ endpoints: ["h"], fetch, discover: false });

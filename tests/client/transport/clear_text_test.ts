@@ -19,9 +19,12 @@ function clientOf(options: KevaClientOptions) {
 }
 
 Deno.test("nothing is sent if a token could go to another machine without TLS", async () => {
-  const lists = [["far:1"], ["localhost:1", "far:1"], ["http://localhost:1,far:1"], [
-    "https://a,b",
-  ]];
+  const lists = [
+    ["far:1"],
+    ["localhost:1", "far:1"],
+    ["http://localhost:1,far:1"],
+    ["https://a,b"],
+  ];
   for (const endpoints of lists) {
     for (const secret of [{ token: "t" }, { credentials: () => ({ token: "t" }) }]) {
       const { keva, hosts } = clientOf({ endpoints, ...secret });

@@ -109,10 +109,13 @@ Deno.test("Links end when the membership no longer admits the peer, and say why 
   n2.links.send("n1", note(1));
   n1.links.review();
   await world.clock.until(() => n2.links.refusals.size > 0);
-  assert.deepEqual([...n2.links.refusals], [["n1", {
-    code: "other",
-    reason: "refused: n2 is gone",
-  }]]);
+  assert.deepEqual(
+    [...n2.links.refusals],
+    [["n1", {
+      code: "other",
+      reason: "refused: n2 is gone",
+    }]],
+  );
   assert.deepEqual([n1.links.isUp("n2"), n2.links.isUp("n1"), n1.heard], [false, false, []]);
 
   admitted.add("n2");

@@ -71,10 +71,10 @@ const cases: Record<string, () => Promise<void>> = {
         { op: "get", key: "list/b" },
       ],
     });
-    assert.deepEqual([moved.branch, moved.results[2]], [
-      "then",
-      { kind: "number", value: 2n ** 63n - 1n },
-    ]);
+    assert.deepEqual(
+      [moved.branch, moved.results[2]],
+      ["then", { kind: "number", value: 2n ** 63n - 1n }],
+    );
     const listed: [string, Uint8Array | undefined][] = [];
     for await (const { key, value } of keva.list({ prefix: "list/", values: true, pageItems: 1 })) {
       listed.push([text(key), value]);

@@ -128,10 +128,10 @@ for (const check of ["absent", "current", "old", "zero", "huge", "foreign"] as c
           huge: "f".repeat(20),
           foreign: current.replace(/.$/, "1"),
         };
-        const write = kv.atomic().check({ key: key(1), versionstamp: null }, {
-          key: key(0),
-          versionstamp: stamps[check],
-        });
+        const write = kv.atomic().check(
+          { key: key(1), versionstamp: null },
+          { key: key(0), versionstamp: stamps[check] },
+        );
         if (then === "set") write.set(key(0), "new").set(key(1), "other");
         if (then === "delete") write.delete(key(0));
         return [await write.commit(), await kv.getMany([key(0), key(1)])];

@@ -123,9 +123,11 @@ async function leaderless(): Promise<void> {
   await compare("MemberList", {});
   await compare("Watch", QUIET, { staysOpen: true });
   await compare("Range that needs a leader", KEY, { headers });
-  await compare("Range that is serializable and needs a leader", { ...KEY, serializable: true }, {
-    headers,
-  });
+  await compare(
+    "Range that is serializable and needs a leader",
+    { ...KEY, serializable: true },
+    { headers },
+  );
   await compare("Put that needs a leader", KEY, { headers });
   await compare("Watch that needs a leader", QUIET, { headers });
   await compare("LeaseKeepAlive that needs a leader", { ID: 1 }, { headers });

@@ -195,10 +195,10 @@ export const LOADS: readonly Load[] = [
     run: ({ caller, number }) =>
       read(caller, TXN, {
         body: JSON.stringify({
-          then: [{ op: "put", key: "step/0", value: "" }, {
-            op: "get",
-            key: `large/${number % LARGE_KEYS}`,
-          }],
+          then: [
+            { op: "put", key: "step/0", value: "" },
+            { op: "get", key: `large/${number % LARGE_KEYS}` },
+          ],
         }),
         headers: { "idempotency-key": crypto.randomUUID() },
       }),

@@ -29,10 +29,11 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
     ...ofRanges(t.READS_RANGE, "keva get --prefix app/"),
   ],
   "put": [[t.WRITES, `keva put ${t.SHUT_KEY} 5`]],
-  "delete": [[t.WRITES, `keva delete ${t.SHUT_KEY}`], [t.WRITES, "keva delete --prefix app/"], [
-    t.READS_AND_WRITES,
-    "keva delete --prefix app/ --dry-run",
-  ]],
+  "delete": [
+    [t.WRITES, `keva delete ${t.SHUT_KEY}`],
+    [t.WRITES, "keva delete --prefix app/"],
+    [t.READS_AND_WRITES, "keva delete --prefix app/ --dry-run"],
+  ],
   "list": ofRanges(t.READS_RANGE, "keva list app/ --values"),
   "txn": [[t.READS_KEY, `echo '{"then":[{"op":"get","key":"${t.SHUT_KEY}"}]}' | keva txn`]],
   "watch": ofRanges(t.WATCHES_RANGE, "exec keva watch app/ --initial"),
@@ -66,10 +67,10 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
   "lease list": [[t.ANYBODY, "keva lease list"]],
   "lease revoke": [[t.WRITES, "keva lease revoke $LEASE"], ...admin("lease revoke --owner all")],
   "lock": [[t.READS_AND_WRITES, "keva lock app/shut/lock -- true"]],
-  "elect": [[t.READS_KEY, "keva elect app/shut/vote --show"], [
-    t.READS_AND_WRITES,
-    "keva elect app/shut/free me -- true",
-  ]],
+  "elect": [
+    [t.READS_KEY, "keva elect app/shut/vote --show"],
+    [t.READS_AND_WRITES, "keva elect app/shut/free me -- true"],
+  ],
   "ca show": [[t.ANYBODY, "keva ca show"]],
   "ui": [[{ ...t.ANYBODY, shows: ["http://127.0.0.1"] }, "exec keva ui --no-open --port 0"]],
   "status": admin("status"),

@@ -309,14 +309,17 @@ function send(
   { endpoint, request, caller, isEnough }: t.Attempt & { endpoint: Endpoint; request: Request },
 ): Promise<t.Answer> {
   const { path = "", body, staysOpen } = request;
-  const stream = session.request({
-    ":method": endpoint.method,
-    ":path": path.startsWith("/") ? path : endpoint.path + path,
-    "authorization": `Bearer ${tokenOf(caller)}`,
-    "content-type": endpoint.grpcType ? "application/grpc" : "application/json",
-    // The values of keys are no JSON.
-    "keva-keep-type": "false",
-  }, { endStream: body === undefined });
+  const stream = session.request(
+    {
+      ":method": endpoint.method,
+      ":path": path.startsWith("/") ? path : endpoint.path + path,
+      "authorization": `Bearer ${tokenOf(caller)}`,
+      "content-type": endpoint.grpcType ? "application/grpc" : "application/json",
+      // The values of keys are no JSON.
+      "keva-keep-type": "false",
+    },
+    { endStream: body === undefined },
+  );
   if (body !== undefined) staysOpen ? stream.write(body) : stream.end(body);
   const { promise, resolve, reject } = Promise.withResolvers<t.Answer>();
   let [fields, raw]: [IncomingHttpHeaders, string] = [{}, ""];

@@ -55,10 +55,10 @@ export const http2Frames: Target = {
         line: "POST /",
         body: "hello",
       })
-        .windowUpdate(1, 2).windowUpdate(0, 9).settings([[Setting.initialWindowSize, 9], [
-          Setting.headerTableSize,
-          0,
-        ]]),
+        .windowUpdate(1, 2).windowUpdate(0, 9).settings([
+          [Setting.initialWindowSize, 9],
+          [Setting.headerTableSize, 0],
+        ]),
       new FrameWriter().frame({ type: FrameType.headers, stream: 1 }, BLOCK)
         .frame({ type: FrameType.continuation, flags: Flag.endHeaders, stream: 1 })
         .frame({ type: FrameType.data, flags: Flag.padded, stream: 1 }, Uint8Array.of(1, 7, 0))
@@ -167,10 +167,10 @@ export const protobuf: Target = {
       }),
       encodeMessage(WRITE_INPUT, {
         checks: [{ key, versionstamp: new Uint8Array(10) }],
-        mutations: [{ key, type: 1, expireAtMs: -1, value: { data: key, encoding: 3 } }, {
-          key,
-          type: 2,
-        }],
+        mutations: [
+          { key, type: 1, expireAtMs: -1, value: { data: key, encoding: 3 } },
+          { key, type: 2 },
+        ],
       }),
       [Uint8Array.fromHex("08022203010203")],
     ].map(concat),

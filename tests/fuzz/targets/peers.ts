@@ -92,10 +92,11 @@ export const greetings: Target = {
       encodeHello(hash, { ...SELF, id: "n1" }, "n2"),
       encodeLinkRenewalHello(hash, { ...SELF, id: "n1" }, "n2"),
       encodeWelcome(hash, { ...SELF, id: "n1" }, "n2"),
-      encodeRefusal(hash, { code: "other", reason: "n1 belongs to cluster 00, but n2 to 01" }, {
-        self: SELF,
-        to: { ...SELF, from: "n1", to: "n2" },
-      }),
+      encodeRefusal(
+        hash,
+        { code: "other", reason: "n1 belongs to cluster 00, but n2 to 01" },
+        { self: SELF, to: { ...SELF, from: "n1", to: "n2" } },
+      ),
     ].map((frame) => frame.subarray(FRAME_HEADER_BYTES - 1)),
   run(input) {
     const frame = { kind: input[0] ?? 0, body: input.subarray(1) };

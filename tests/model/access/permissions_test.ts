@@ -51,10 +51,10 @@ async function reference(
 
 /** Few different bytes, including 0xff, so that the ends of prefixes coincide. */
 const text = fc.string({ unit: fc.constantFrom("a", "b", "\xfe", "\xff", "\0"), maxLength: 4 });
-const who = fc.record({
-  name: fc.constantFrom(...NAMES, null),
-  roles: fc.subarray([...ROLES]),
-}, { noNullPrototype: true });
+const who = fc.record(
+  { name: fc.constantFrom(...NAMES, null), roles: fc.subarray([...ROLES]) },
+  { noNullPrototype: true },
+);
 
 Deno.test("Permissions decides like Casbin, for keys and for ranges", async () => {
   await fc.assert(

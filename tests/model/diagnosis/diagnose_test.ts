@@ -32,22 +32,27 @@ const large = { diskSizeBytes: 1_000 * GIB };
 /** What is found for a change of n2, and the nearest change for which it is not. */
 const LIMITS: readonly (readonly [finding: string, Change, harmless: Change])[] = [
   ["warning diskLow", { diskFreeBytes: 5 * GIB - 1 }, { diskFreeBytes: 5 * GIB }],
-  ["warning diskLow", { ...large, diskFreeBytes: 10 * GIB - 1 }, {
-    ...large,
-    diskFreeBytes: 10 * GIB,
-  }],
+  [
+    "warning diskLow",
+    { ...large, diskFreeBytes: 10 * GIB - 1 },
+    { ...large, diskFreeBytes: 10 * GIB },
+  ],
   ["warning diskLow", { dataBytes: 40 * GIB + 1 }, { dataBytes: 40 * GIB }],
-  ["warning diskLow", { dataBytes: 41 * GIB }, {
-    dataBytes: 41 * GIB,
-    history: {
-      oldestRevision: 0,
-      sizeBytes: 0,
-      limitBytes: GIB,
-      periodMs: 0,
-      fileBytes: GIB,
-      endedBy: "start",
+  [
+    "warning diskLow",
+    { dataBytes: 41 * GIB },
+    {
+      dataBytes: 41 * GIB,
+      history: {
+        oldestRevision: 0,
+        sizeBytes: 0,
+        limitBytes: GIB,
+        periodMs: 0,
+        fileBytes: GIB,
+        endedBy: "start",
+      },
     },
-  }],
+  ],
   ["critical diskFull", { diskFull: true, diskFreeBytes: 0 }, {}],
   [
     "warning erasure",
@@ -57,17 +62,20 @@ const LIMITS: readonly (readonly [finding: string, Change, harmless: Change])[] 
   ["warning diskSlow", { fsyncP50Ms: 100 }, { fsyncP50Ms: 99.9, fsyncP99Ms: 5_000 }],
   ["critical diskStalled", { diskStalledMs: 2_001, fsyncP50Ms: 500 }, {}],
   ["warning processSlow", { loopDelayP99Ms: 500 }, { loopDelayP99Ms: 499 }],
-  ["warning processSlow", { loopDelayP99Ms: 900, uptimeMs: 60_000 }, {
-    loopDelayP99Ms: 900,
-    uptimeMs: 59_999,
-  }],
+  [
+    "warning processSlow",
+    { loopDelayP99Ms: 900, uptimeMs: 60_000 },
+    { loopDelayP99Ms: 900, uptimeMs: 59_999 },
+  ],
   ["warning memory", { residentBytes: 17 * GIB }, { residentBytes: 17 * GIB - 1 }],
   ["warning connections", clients(3_200), clients(3_199)],
   ["warning clockSkew", { wallTimeMs: NOW_MS + 2_000 }, { wallTimeMs: NOW_MS + 1_999 }],
   ["warning clockSkew", { wallTimeMs: NOW_MS - 2_000 }, { wallTimeMs: NOW_MS - 1_999 }],
-  ["hint clockSet", { clockSet: { byMs: 5_000, agoMs: DAY_MS - 1 } }, {
-    clockSet: { byMs: 5_000, agoMs: DAY_MS },
-  }],
+  [
+    "hint clockSet",
+    { clockSet: { byMs: 5_000, agoMs: DAY_MS - 1 } },
+    { clockSet: { byMs: 5_000, agoMs: DAY_MS } },
+  ],
   ["warning certificate", certificate(14 * DAY_MS - 1), certificate(14 * DAY_MS)],
   ["warning certificate", certificate(1), certificate(1, true)],
   ["critical certificate", certificate(0), {}],
@@ -425,11 +433,10 @@ Deno.test("diagnose: the seeds of a node of 0.4.0 are judged only while all memb
     const n1 = { levelMax, seedProblems: ["seed n3: no other member answers"] };
     return found(clusterOf({ n1, ...!isUp && { n3: null } })).includes("seed");
   };
-  assert.deepEqual([hasFinding(4, false), hasFinding(4, true), hasFinding(5, false)], [
-    false,
-    true,
-    true,
-  ]);
+  assert.deepEqual(
+    [hasFinding(4, false), hasFinding(4, true), hasFinding(5, false)],
+    [false, true, true],
+  );
 });
 
 Deno.test("diagnose: a lost value makes keva status fail, unlike one that is being repaired", () => {

@@ -83,10 +83,10 @@ Deno.test("backups: a follower makes one per interval, and all nodes know it", a
     const chunks = (async function* () {
       yield await Promise.resolve(content);
     })();
-    const checked = await checkBackup({ path: last.path, chunks }, {
-      hash: nativeHash(),
-      pause: () => Promise.resolve(),
-    });
+    const checked = await checkBackup(
+      { path: last.path, chunks },
+      { hash: nativeHash(), pause: () => Promise.resolve() },
+    );
     assert.ok(checked.ok && checked.value.head.ref.position.index === last.revision);
     await cluster.clock.advance(EVERY_MS - SPREAD_MS - 20_000);
     assert.equal(count(cluster), round);

@@ -87,10 +87,10 @@ Deno.test("continuous backup: no file has the id of a term", async () => {
   await caughtUp(cluster);
   const saved = disk.list(CHANGES).map((name) => disk.read(`${CHANGES}/${name}`, 1e6).toHex())
     .join();
-  assert.deepEqual([termStarts.length > 1, termStarts.filter(({ id }) => saved.includes(id))], [
-    true,
-    [],
-  ]);
+  assert.deepEqual(
+    [termStarts.length > 1, termStarts.filter(({ id }) => saved.includes(id))],
+    [true, []],
+  );
 });
 
 Deno.test("continuous backup: nodes that stop save their last writes", async () => {
@@ -722,11 +722,10 @@ async function withMovedLeader(): Promise<[SimCluster, SimDisk]> {
   const moved = await cluster.follower();
   disk.makeDirectory("new");
   const [{ clock }, { hash }] = [cluster, cluster.node(moved).parts.node.ports];
-  const store = openStore({ kind: "path", path: "new" }, {
-    ports: { clock, disk, hash },
-    settings: {},
-    outside: { web: fetch, variables: {} },
-  });
+  const store = openStore(
+    { kind: "path", path: "new" },
+    { ports: { clock, disk, hash }, settings: {}, outside: { web: fetch, variables: {} } },
+  );
   await cluster.stop(moved);
   Object.assign(backup, { store });
   await cluster.start(moved);

@@ -25,11 +25,14 @@ Deno.test("pauseWhenBusy() rests three times as long as it worked, but only afte
   const pause = pauseWhenBusy({ clock, activity: () => writes });
   assert.equal(await restAfter(clock, pause, 5), 0);
   writes++;
-  assert.deepEqual([
-    await restAfter(clock, pause, 5),
-    await restAfter(clock, pause, 1),
-    await restAfter(clock, pause, 200),
-  ], [15, 3, 0]);
+  assert.deepEqual(
+    [
+      await restAfter(clock, pause, 5),
+      await restAfter(clock, pause, 1),
+      await restAfter(clock, pause, 200),
+    ],
+    [15, 3, 0],
+  );
 });
 
 Deno.test("a node's background work also gives way to clients that only read", async () => {

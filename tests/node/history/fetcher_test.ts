@@ -170,10 +170,10 @@ test("erased history comes neither from a slow peer nor from the former state", 
   await cluster.clock.advance(60_000);
   const node = cluster.node("n3");
   const erased = ERASURE.revision(node.state);
-  assert.deepEqual([node.state.history.floor, node.status().erasure?.doneRevision], [
-    erased,
-    erased,
-  ]);
+  assert.deepEqual(
+    [node.state.history.floor, node.status().erasure?.doneRevision],
+    [erased, erased],
+  );
   assert.ok((await changesOf(cluster, "n3")).every((line) => parseInt(line) > erased));
 });
 

@@ -155,10 +155,10 @@ Deno.test("deleting used data key by key can be undone, and its space is freed a
     await cluster.stop("n1");
     await cluster.start("n1");
     await cluster.clock.advance(60_000);
-    assert.deepEqual([node().state.history.floor <= good, node().parts.cleaner.cleanedFiles], [
-      true,
-      0,
-    ]);
+    assert.deepEqual(
+      [node().state.history.floor <= good, node().parts.cleaner.cleanedFiles],
+      [true, 0],
+    );
     await cluster.clock.until(() => node().state.files.wasteBytes < 160 * KIB, 900_000);
   }));
 

@@ -185,9 +185,11 @@ Deno.test("a remembered request loses the values in its result, but is not appli
     ...steps: (typeof append | { kind: "get"; key: Uint8Array })[]
   ) =>
     cluster.wait(
-      serviceOf(cluster, "n2").transact(nobody, { checks: [], steps, elseSteps: [] }, {
-        idempotencyKey,
-      }),
+      serviceOf(cluster, "n2").transact(
+        nobody,
+        { checks: [], steps, elseSteps: [] },
+        { idempotencyKey },
+      ),
     );
   const first = valueOf(await send("reads", { kind: "get", key }, append));
   const plain = valueOf(await send("plain", append));

@@ -21,14 +21,17 @@ const ROWS: [what: string, Partial<typeof USUAL>, [reserve: number, room: number
 for (const [what, differences, expected] of ROWS) {
   Deno.test(`disk budget: ${what}`, () => {
     const { hasReserve, free, spare, stored, wasLow } = { ...USUAL, ...differences };
-    const { reserveBytes, roomBytes, isLow } = computeBudget({
-      hasReserve,
-      freeBytes: free * MIB,
-      spareBytes: spare * MIB,
-      storedBytes: stored * MIB,
-      checkpointBytes: 8 * MIB,
-      copiedBytesMax: 4 * MIB,
-    }, { isLow: wasLow });
+    const { reserveBytes, roomBytes, isLow } = computeBudget(
+      {
+        hasReserve,
+        freeBytes: free * MIB,
+        spareBytes: spare * MIB,
+        storedBytes: stored * MIB,
+        checkpointBytes: 8 * MIB,
+        copiedBytesMax: 4 * MIB,
+      },
+      { isLow: wasLow },
+    );
     assert.deepEqual([reserveBytes / MIB, roomBytes / MIB, isLow], expected);
   });
 }

@@ -630,10 +630,10 @@ Deno.test("deletes free space although most of a checkpoint is remembered result
   await store(cluster, 24);
   for (let at = 0; at < 50; at++) {
     valueOf(await cluster.put("n1", "job", "j".repeat(100_000)));
-    const steps = [{ kind: "get", key: utf8("job") }, {
-      kind: "delete",
-      key: utf8("job"),
-    }] as const;
+    const steps = [
+      { kind: "get", key: utf8("job") },
+      { kind: "delete", key: utf8("job") },
+    ] as const;
     const pop = { checks: [], steps, elseSteps: [], request: `pop ${at}` };
     valueOf(await cluster.wait(cluster.node("n1").execute(pop, Infinity)));
     await cluster.clock.advance(20);

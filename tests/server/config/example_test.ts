@@ -40,23 +40,26 @@ Deno.test("keva.toml.example contains the defaults, except where there is none",
   const { backup: standard, ...rest } = load(example).config;
   assert.ok(tls !== undefined);
   assert.equal(listen, "0.0.0.0");
-  assert.deepEqual({ ...backup, store: {} }, {
-    ...standard,
-    to: { kind: "path", path: "/backup" },
-  });
-  assert.deepEqual({ ...config, keys: {} }, {
-    ...rest,
-    listenPeerPort: 3811,
-    listenClientPort: 3801,
-    cluster: { ...rest.cluster, replaceAfterMs: 600_000 },
-    storage: {
-      ...rest.storage,
-      historyBytes: 2 ** 30,
-      cacheBytes: 2 ** 28,
-      memoryBytes: 2 ** 33,
-      quotaBytes: 2 ** 31,
+  assert.deepEqual(
+    { ...backup, store: {} },
+    { ...standard, to: { kind: "path", path: "/backup" } },
+  );
+  assert.deepEqual(
+    { ...config, keys: {} },
+    {
+      ...rest,
+      listenPeerPort: 3811,
+      listenClientPort: 3801,
+      cluster: { ...rest.cluster, replaceAfterMs: 600_000 },
+      storage: {
+        ...rest.storage,
+        historyBytes: 2 ** 30,
+        cacheBytes: 2 ** 28,
+        memoryBytes: 2 ** 33,
+        quotaBytes: 2 ** 31,
+      },
     },
-  });
+  );
 });
 
 Deno.test("keva.toml.example has three nodes that can run on one machine", () => {

@@ -152,12 +152,15 @@ export class ValueFiles {
     const { values, increments } = valueOf(createSnapshotStore(place, identity));
     const [newest] = increments.positions();
     if (newest === undefined || newest.index <= position.index) return;
-    const loaded = await loadIncrement({
-      checkpoint: valueOf(snapshots.open(position)),
-      checkpointIndex: position.index,
-      increment: valueOf(increments.open(newest)),
-      checksValues: false,
-    }, { hash, pause, values });
+    const loaded = await loadIncrement(
+      {
+        checkpoint: valueOf(snapshots.open(position)),
+        checkpointIndex: position.index,
+        increment: valueOf(increments.open(newest)),
+        checksValues: false,
+      },
+      { hash, pause, values },
+    );
     const what = `after a power failure, the increment ${newest.index} of ${id}`;
     if (loaded.ok) return await checkValues(loaded.value.state, what);
     // The history does not have the expiry times that a correction of the clock has moved.

@@ -112,9 +112,11 @@ export class Reverts {
     if (!answer?.ok) return assert.match(answer?.error.code ?? "", NO_CONFLICT);
     this.#note(answer.value.revision, items);
     const listed = await this.#ask((service) =>
-      service.list(nobody, { prefix, limit: 10, values: true, reverse: false }, {
-        consistency: "linearizable",
-      })
+      service.list(
+        nobody,
+        { prefix, limit: 10, values: true, reverse: false },
+        { consistency: "linearizable" },
+      )
     );
     if (!listed?.ok) return;
     const found = listed.value.items.map((

@@ -152,9 +152,11 @@ export class EtcdWatcher {
     const { clock } = cluster.host(session.node.id);
     while (!session.isOver && !this.#isHurried) {
       if (random.chance(2, 3)) session.send({ progress_request: {} });
-      else {session.send({
+      else {
+        session.send({
           cancel_request: { watch_id: actions.pick([...session.watches.keys()]) },
-        });}
+        });
+      }
       await sleep(clock, 1 + random.below(4 * Math.max(THINK_MS_MIN, swarm.safetyMs / 100)));
     }
   }

@@ -83,9 +83,11 @@ export async function contend(options: CallersOptions, caller: Tenant): Promise<
     timer.cancel();
     return waited.ok ? ok({ ...contender.place, revision: contender.revision, hasWaited }) : waited;
   };
-  const patiences = [[PATIENT_MS], [random.below(400), PATIENT_MS], [
-    random.below(200),
-  ]][random.below(3)] as number[];
+  const patiences = [
+    [PATIENT_MS],
+    [random.below(400), PATIENT_MS],
+    [random.below(200)],
+  ][random.below(3)] as number[];
   const held = (await Promise.all(patiences.map((ms) => ask(lock(ms)))))
     .flatMap((answer) => answer?.ok ? [answer.value] : []);
   for (const { created, revision, hasWaited } of held) {

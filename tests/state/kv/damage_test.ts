@@ -68,10 +68,10 @@ Deno.test("a command waits for a damaged value, and then has its usual outcome (
     if (early === null) {
       waits++;
       assert.equal(errorOf(await needed.load("apply")).kind, "damaged");
-      assert.deepEqual([state.apply(model.applied, payload, needed), state.digest()], [
-        null,
-        digest,
-      ]);
+      assert.deepEqual(
+        [state.apply(model.applied, payload, needed), state.digest()],
+        [null, digest],
+      );
     }
     for (const place of damaged) await world.flip(place);
     const outcome = early ?? state.apply(model.applied, payload, needed);

@@ -119,9 +119,12 @@ Deno.test("a prefix gets its room back however an item goes", () => {
     for (const one of [setQuota("a/", 100), by("ann", grant(1n))]) shared.apply(one);
     shared.apply(write(put("a/1", 100, lifetime)));
     shared.timeMs += 60_000;
-    assert.deepEqual([usage(shared), shared.try(end), usage(shared)], [{ "a/": 100 }, "done", {
-      "a/": 0,
-    }]);
+    assert.deepEqual(
+      [usage(shared), shared.try(end), usage(shared)],
+      [{ "a/": 100 }, "done", {
+        "a/": 0,
+      }],
+    );
   }
 });
 
@@ -137,17 +140,15 @@ Deno.test("under a full quota, each owner has room for locks in all its leases t
   await withLimits({ lockBytesMax: 200 }, () => {
     const shared = fullCluster();
     const lock = (key: string, lease: bigint) => shared.try(write(put(key, 100, { lease })));
-    assert.deepEqual([lock("1", 1n), lock("2", 2n), lock("3", 2n)], [
-      "done",
-      "done",
-      "quotaExceeded",
-    ]);
+    assert.deepEqual(
+      [lock("1", 1n), lock("2", 2n), lock("3", 2n)],
+      ["done", "done", "quotaExceeded"],
+    );
     shared.state = reloaded(shared.state);
-    assert.deepEqual([lock("3", 1n), lock("1", 1n), lock("3", 3n)], [
-      "quotaExceeded",
-      "done",
-      "done",
-    ]);
+    assert.deepEqual(
+      [lock("3", 1n), lock("1", 1n), lock("3", 3n)],
+      ["quotaExceeded", "done", "done"],
+    );
     shared.apply({ action: { kind: "revoke", id: 1n, asOf: 99 } });
     assert.equal(lock("4", 2n), "done");
     assert.equal(shared.try(write(put("4"))), "quotaExceeded", "a lock leaves its lease");
@@ -171,9 +172,13 @@ const CHANGES = fc.array(
   fc.record({
     key: fc.constantFrom(..."abcdefgh"),
     bytes: fc.constantFrom(0, 70, 100),
-    lifetime: fc.constantFrom(undefined, { afterMs: 9 }, { lease: 1n }, { lease: 2n }, {
-      lease: 3n,
-    }),
+    lifetime: fc.constantFrom(
+      undefined,
+      { afterMs: 9 },
+      { lease: 1n },
+      { lease: 2n },
+      { lease: 3n },
+    ),
   }),
   { minLength: 1, maxLength: 3 },
 );

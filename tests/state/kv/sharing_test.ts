@@ -129,11 +129,11 @@ Deno.test("when all callers together have too many requests, the largest loses i
     send(shared, "ann", 2);
     send(shared, "bob", 4);
     send(shared, "cid", 3);
-    assert.deepEqual(["ann", "bob", "cid"].map((one) => kept(shared, one)), [[0, 1], [1, 2, 3], [
-      0,
-      1,
-      2,
-    ]]);
+    assert.deepEqual(["ann", "bob", "cid"].map((one) => kept(shared, one)), [
+      [0, 1],
+      [1, 2, 3],
+      [0, 1, 2],
+    ]);
     for (let count = 0; count < 1_000; count++) send(shared, `caller-${count}`, 2);
     assert.equal(shared.state.pools[1]?.used, 8);
     assert.ok(shared.state.requestsForgottenMs("ann\n0") > 0);

@@ -409,15 +409,19 @@ export class Users {
         return err(LAST_ADMINISTRATOR);
       }
       const enforcement = ENFORCEMENT.update(state, isEnforced);
-      const changed = await updateAccess(this.#options, {
-        checks: [...enforcement.checks, ...checks],
-        mutations: [
-          ...enforcement.mutations,
-          ...mutations,
-          ...removed.map((name) => RULES.delete(name)),
-          ...added.map((record) => RULES.set(record)),
-        ],
-      }, { by: caller.name, deadlineAt });
+      const changed = await updateAccess(
+        this.#options,
+        {
+          checks: [...enforcement.checks, ...checks],
+          mutations: [
+            ...enforcement.mutations,
+            ...mutations,
+            ...removed.map((name) => RULES.delete(name)),
+            ...added.map((record) => RULES.set(record)),
+          ],
+        },
+        { by: caller.name, deadlineAt },
+      );
       if (!changed.ok) return changed;
       await waitUntilApplied(this.#options, changed.value);
       return ok();

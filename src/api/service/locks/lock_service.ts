@@ -53,10 +53,11 @@ export class LockService {
     const put = putStep(key, operand, lease);
     const differs = { keys: key, target: "value", relation: "notEqual", operand } as const;
     const update = value === undefined ? [] : [ifStep([differs], [put])];
-    const step = ifStep([isAt({ key, created: 0 })], [put], [
-      rangeStep(key, { returns: "keys" }),
-      ...update,
-    ]);
+    const step = ifStep(
+      [isAt({ key, created: 0 })],
+      [put],
+      [rangeStep(key, { returns: "keys" }), ...update],
+    );
     const joined = await queue.run(step);
     if (!joined.ok) return joined;
     const { revision, result } = joined.value;

@@ -156,10 +156,11 @@ function printCommand(context: BackupContext) {
         context,
         "the output is incomplete",
         (signal) =>
-          readItemsOfMoment(context, { ...options, argument: path, signal }, {
-            prefix,
-            emit: (items) => emit(items, signal),
-          }),
+          readItemsOfMoment(
+            context,
+            { ...options, argument: path, signal },
+            { prefix, emit: (items) => emit(items, signal) },
+          ),
       );
       await context.stdout.send(lines);
     });

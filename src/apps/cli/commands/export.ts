@@ -117,8 +117,13 @@ export function exportCommand(context: Context) {
       const consistency = options.stale ? "stale" : options.consistency;
       const job = { ...options, prefix, format, isFormatDefault: !named, consistency } as const;
       if (isStandardOutput(file)) await exportItems(context, job, new AbortController().signal);
-      else {await runInterruptibly(context, "nothing was written", (signal) =>
-          exportItems(context, job, signal));}
+      else {
+        await runInterruptibly(
+          context,
+          "nothing was written",
+          (signal) => exportItems(context, job, signal),
+        );
+      }
     });
 }
 

@@ -91,7 +91,9 @@ With --prefix, FILE is a directory or a file of .env, Docker's variables, JSON, 
 slashes, a list is one value, and values keep their spelling. The whole file is checked first, and
 only what differs is written. A file is stored at one revision; with more than ${limits.importSettingsMax} settings or
 ${
-  bytesText(limits.importFileBytesMax)
+  bytesText(
+    limits.importFileBytesMax,
+  )
 } it needs --in-parts. What parsers read differently is refused, unless you add --lossy.
 
 Without --prefix, FILE has items as "keva export" writes them: objects with key or key64, value or

@@ -71,10 +71,11 @@ export function joinCommand(context: Context) {
     .addOption(timeoutOption().default(TIMEOUT_SECONDS))
     .addHelpText("after", EPILOGUE)
     .action(async (words, given) => {
-      const invitation = await readInvitation(context, { words, file: given.file }, {
-        madeBy: "keva member invite",
-        parse: parseInvitation,
-      });
+      const invitation = await readInvitation(
+        context,
+        { words, file: given.file },
+        { madeBy: "keva member invite", parse: parseInvitation },
+      );
       const name = fixedName(context, invitation, given);
       const options = {
         ...seedFlagsToSetting(given),

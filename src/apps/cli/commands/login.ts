@@ -59,10 +59,11 @@ export function loginCommand(context: Context) {
       const givenName = options.profile === undefined
         ? undefined
         : checkProfileName(options.profile);
-      const received = await readInvitation(context, { words, file: options.file }, {
-        madeBy: "keva token invite",
-        parse: parseLoginInvitation,
-      });
+      const received = await readInvitation(
+        context,
+        { words, file: options.file },
+        { madeBy: "keva token invite", parse: parseLoginInvitation },
+      );
       const invitation = withEndpoints(received, options.endpoints);
       const hasGivenEndpoints = options.endpoints !== undefined;
       const profiles = new Profiles(context);

@@ -74,12 +74,16 @@ export function putCommand(context: Context) {
         jsonFault(typeof value === "string" ? value : new TextDecoder().decode(value));
       if (fault) throw usageError(`the value is not the JSON that its type says: ${fault.text}`);
       const client = await connect(context, options);
-      const { revision } = await putKeepingType(context, { client, key, value }, {
-        contentType,
-        ...options.ttl !== undefined && { ttlMs: options.ttl * 1000 },
-        ...options.lease !== undefined && { lease: options.lease },
-        ...clientWriteOptions(options),
-      });
+      const { revision } = await putKeepingType(
+        context,
+        { client, key, value },
+        {
+          contentType,
+          ...options.ttl !== undefined && { ttlMs: options.ttl * 1000 },
+          ...options.lease !== undefined && { lease: options.lease },
+          ...clientWriteOptions(options),
+        },
+      );
       const line = options.json ? JSON.stringify({ revision }) : `stored at revision ${revision}`;
       context.stdout.write(`${line}\n`);
     });

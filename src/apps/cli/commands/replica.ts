@@ -284,20 +284,24 @@ function found(
   { start, token }: Pick<Replica, "start" | "token">,
 ): Promise<void> {
   let replica: Node;
-  return serveNode(context, { ...start, set: [...start.set, "cluster.may_found=true"] }, {
-    isBrief: true,
-    autopilot: { tend: (node) => replica = node },
-    work: async (node) => {
-      await addInitialAdminPolicy(node);
-      if (token === undefined) return;
-      const admin = { name: ADMIN_NAME, roles: [ADMIN_NAME], text: token };
-      const log = context.openLog(node.config.log).with({ node: replica.id });
-      const stored = await storePresetToken({ ...context.ports, replica, log }, admin);
-      if (!stored.ok) {
-        throw new CommandError(`the first token was not stored: ${stored.error.detail}`);
-      }
+  return serveNode(
+    context,
+    { ...start, set: [...start.set, "cluster.may_found=true"] },
+    {
+      isBrief: true,
+      autopilot: { tend: (node) => replica = node },
+      work: async (node) => {
+        await addInitialAdminPolicy(node);
+        if (token === undefined) return;
+        const admin = { name: ADMIN_NAME, roles: [ADMIN_NAME], text: token };
+        const log = context.openLog(node.config.log).with({ node: replica.id });
+        const stored = await storePresetToken({ ...context.ports, replica, log }, admin);
+        if (!stored.ok) {
+          throw new CommandError(`the first token was not stored: ${stored.error.detail}`);
+        }
+      },
     },
-  });
+  );
 }
 
 /** Returns the secret of each line, without the white space that editors and `echo` add. */

@@ -34,13 +34,17 @@ export function restoreEtcdCommand(context: Context) {
       const writer = new EtcdWriter(etcd, context.ports.clock);
       const counter = new ProgressCounter(context, { verb: "wrote" });
       const restore = (signal: AbortSignal) =>
-        readItemsOfMoment(backupContextOf(context), { ...options, argument, signal }, {
-          prefix: EMPTY,
-          onVerified: ({ head }) =>
-            unlessAborted(writer.checkTarget(head.ref.position.index), signal),
-          emit: (items) =>
-            unlessAborted(writer.write(items, (bytes) => counter.add(bytes)), signal),
-        });
+        readItemsOfMoment(
+          backupContextOf(context),
+          { ...options, argument, signal },
+          {
+            prefix: EMPTY,
+            onVerified: ({ head }) =>
+              unlessAborted(writer.checkTarget(head.ref.position.index), signal),
+            emit: (items) =>
+              unlessAborted(writer.write(items, (bytes) => counter.add(bytes)), signal),
+          },
+        );
       try {
         await runInterruptibly(context, PARTLY_WRITTEN, restore);
       } finally {

@@ -204,7 +204,7 @@ async function chooseUnlessEmpty(
 ): Promise<ClusterConnectionSettings> {
   const isNamed =
     (options.profile ?? context.shellFlags?.profile ?? namedDirectory(context, options)) !==
-      undefined;
+    undefined;
   // An empty variable is usually one whose source was not set. Nothing else may take its place.
   const emptyAmong = (names: readonly string[]) =>
     names.find((name) => context.emptyVariables?.includes(name));

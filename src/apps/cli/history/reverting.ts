@@ -338,10 +338,11 @@ function undo(
   const { asJob, revision: before, limitBytes = Infinity } = plan;
   if (preview.cost.historyBytes > limitBytes) return;
   const scope = undoScopeOf(plan, target, { areKeysReadable: true });
-  printUndo(context, { ...target, asJob, scope, leased: preview.givesLease }, {
-    ...writesAt(revisions),
-    doubtfulAfter: isInDoubt ? before : undefined,
-  });
+  printUndo(
+    context,
+    { ...target, asJob, scope, leased: preview.givesLease },
+    { ...writesAt(revisions), doubtfulAfter: isInDoubt ? before : undefined },
+  );
 }
 
 function reportSkipped({ context, conflicts, span }: Shown, count: number): void {

@@ -31,9 +31,10 @@ const PART_BYTES = 64 * 1024;
 /** From this size on, a removed file's space is freed gradually, as each MB takes about 0.2 ms. */
 const LARGE_FILE_BYTES = 16 * 1024 * 1024;
 
-const { createFor, permissions } = createFileOwnershipHelpers({
-  lchownSync: (...args) => nodeFs().lchownSync(...args),
-}, { dirname });
+const { createFor, permissions } = createFileOwnershipHelpers(
+  { lchownSync: (...args) => nodeFs().lchownSync(...args) },
+  { dirname },
+);
 
 export function nativeDisk(): Disk {
   /**

@@ -73,10 +73,12 @@ export async function listenOn(server: Server, address: Address): Promise<Listen
   await withNetworkErrors(address, () =>
     new Promise<void>((resolve, reject) => {
       // The runtime reports an address that this machine lacks as an invalid argument.
-      server.once("error", (error: Error & { code?: string }) =>
-        reject(error.code === "EINVAL" ? Object.assign(error, { code: "EADDRNOTAVAIL" }) : error));
-      server.listen({ host: address.host, port: address.port }, () =>
-        resolve());
+      server.once(
+        "error",
+        (error: Error & { code?: string }) =>
+          reject(error.code === "EINVAL" ? Object.assign(error, { code: "EADDRNOTAVAIL" }) : error),
+      );
+      server.listen({ host: address.host, port: address.port }, () => resolve());
     }));
   server.on("error", () => {}); // an error of one connection must not end the process
   const stopRetries = keepAccepting(server);

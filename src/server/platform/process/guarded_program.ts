@@ -242,9 +242,10 @@ class Program implements GuardedProgram {
     if (this.#processes !== undefined) {
       if (this.#status?.success && !this.#children) await this.#letChildrenFinish();
       const { asIfAlone, graceMs } = this.#options;
-      this.killed = await (asIfAlone
-        ? this.#stopInOrder(this.#processes, graceMs)
-        : this.#stopAtOnce(this.#processes, graceMs));
+      this.killed =
+        await (asIfAlone
+          ? this.#stopInOrder(this.#processes, graceMs)
+          : this.#stopAtOnce(this.#processes, graceMs));
     }
     this.#isGuarded = false;
     await this.#guard.release();

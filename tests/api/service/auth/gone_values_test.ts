@@ -83,11 +83,10 @@ Deno.test("a watch resumes across the beginning of its name, unless it meets a v
     watch.end();
     return events?.map(({ kind }) => kind);
   };
-  assert.deepEqual([await kinds(secret), await kinds(replaced)], [["reset"], [
-    "put",
-    "put",
-    "put",
-  ]]);
+  assert.deepEqual(
+    [await kinds(secret), await kinds(replaced)],
+    [["reset"], ["put", "put", "put"]],
+  );
 
   const ofEtcd = async (from: number, wantsPrevious: boolean) => {
     const stream = valueOf(await service.rangeWatches.open(late, { needsLeader: false }));

@@ -19,15 +19,18 @@ import { fc } from "../../../support/property.ts";
 const hash = nativeHash();
 const random = new SeededRandom(1);
 
-const check: fc.Arbitrary<TokenVerifier> = fc.record({
-  id: fc.stringMatching(/^[0-9a-f]{12}$/),
-  createdAtMs: fc.maxSafeNat(),
-  roles: fc.array(fc.stringMatching(/^[a-z][a-z0-9._@-]{0,63}$/), {
-    maxLength: limits.rolesPerTokenMax,
-  }),
-  salt: fc.uint8Array({ minLength: 16, maxLength: 16 }),
-  hash: fc.uint8Array({ minLength: 32, maxLength: 32 }),
-}, { noNullPrototype: true });
+const check: fc.Arbitrary<TokenVerifier> = fc.record(
+  {
+    id: fc.stringMatching(/^[0-9a-f]{12}$/),
+    createdAtMs: fc.maxSafeNat(),
+    roles: fc.array(fc.stringMatching(/^[a-z][a-z0-9._@-]{0,63}$/), {
+      maxLength: limits.rolesPerTokenMax,
+    }),
+    salt: fc.uint8Array({ minLength: 16, maxLength: 16 }),
+    hash: fc.uint8Array({ minLength: 32, maxLength: 32 }),
+  },
+  { noNullPrototype: true },
+);
 
 Deno.test("decodeTokenVerifier() reverses encodeTokenVerifier(), whose result fits into a record", async () => {
   await fc.assert(fc.property(check, (check) => {

@@ -136,10 +136,10 @@ Deno.test("an open cluster stays open until authentication is switched on", asyn
   assert.ok(may(nobody, "write", "a"));
   valueOf(await users.enable(nobody));
   const root = await logIn("root", "secret");
-  assert.deepEqual([may(nobody, "read", "a"), service.identify({ authorization: null }).ok], [
-    false,
-    false,
-  ]);
+  assert.deepEqual(
+    [may(nobody, "read", "a"), service.identify({ authorization: null }).ok],
+    [false, false],
+  );
   assert.equal(errorOf(await users.disable(nobody)).code, "unauthenticated");
   assert.equal(errorOf(await users.delete(root, "root")).code, "policyLocksOut");
   assert.equal(errorOf(await service.auth.tokens.revoke(root, "root")).code, "parameterInvalid");
@@ -219,10 +219,10 @@ Deno.test("the cost of scrypt stays that of the stored passwords", async () => {
 
 Deno.test("an import names what it leaves out, and keeps etcd's admin apart from Keva's", () => {
   const all = { reads: true, writes: true };
-  const roles = new Map([["admin", [{ ...all, keys: APP }, {
-    ...all,
-    keys: { ...APP, end: null },
-  }]], ["a b", []]]);
+  const roles = new Map([
+    ["admin", [{ ...all, keys: APP }, { ...all, keys: { ...APP, end: null } }]],
+    ["a b", []],
+  ]);
   const users = new Map([["admin", ["admin", "a b"]], ["role:x", ["root"]]]);
   const ports = { hash: nativeHash(), random: new SeededRandom(1), revision: 5, timeMs: 0 };
   const imported = importUsers({ users, roles }, ports);

@@ -331,12 +331,10 @@ Deno.test("a revert brings back no lock, and no item whose lease or lifetime has
   ]);
   const { reverted, kept } = valueOf(await site.revert(ALL, { since }));
   assert.deepEqual([reverted, kept], [2, 6]);
-  assert.deepEqual([...(await site.items()).keys()], [
-    "new service",
-    "other lock/a",
-    "service",
-    "session",
-  ]);
+  assert.deepEqual(
+    [...(await site.items()).keys()],
+    ["new service", "other lock/a", "service", "session"],
+  );
   assert.equal(site.state.find(utf8("service"))?.lease, 10n);
   assert.equal(site.state.find(utf8("session"))?.expiresMs, expiresMs);
 });

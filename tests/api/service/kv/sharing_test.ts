@@ -187,9 +187,7 @@ Deno.test("a long delete whose turn comes after its timeout is refused, and dele
   service.scheduler.answers.add("unread", 2 * limits.unsentBytesMax);
   for (let left = 20; left > 0; left--) void service.turnsOf(SOLO).beginLongRead();
   const steps = [{ kind: "deleteRange", prefix: utf8(SOLO.prefix) }] as const;
-  const deleting = service.transact(SOLO, { checks: [], steps, elseSteps: [] }, {
-    timeoutMs: 500,
-  });
+  const deleting = service.transact(SOLO, { checks: [], steps, elseSteps: [] }, { timeoutMs: 500 });
   await clock.advance(500);
   const answer = await deleting;
   service.scheduler.answers.add("unread", -2 * limits.unsentBytesMax);

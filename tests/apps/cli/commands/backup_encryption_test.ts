@@ -30,10 +30,10 @@ Deno.test("backup and recover encrypt like the cluster, also after a restore wit
   const assertEncrypted = async (path: string) => {
     assert.match(latin1Text(disk.read(`${path}.age`, 1e7)), ENCRYPTED);
     const print = ["backup", "print", `${path}.age`, "--age-identity", "/key"];
-    assert.deepEqual([disk.exists(path), /secret/.test((await keva(print, { disk })).stdout)], [
-      false,
-      true,
-    ]);
+    assert.deepEqual(
+      [disk.exists(path), /secret/.test((await keva(print, { disk })).stdout)],
+      [false, true],
+    );
   };
 
   const old = await started("-w", "/old", "--set", `backup.age_recipients=${recipient}`);

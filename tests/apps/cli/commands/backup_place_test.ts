@@ -204,10 +204,11 @@ Deno.test("an encrypted backup is checked without its key, and read only with it
     for (const content of [`# both\n${other}\n${key}\n`, key.toLowerCase(), utf16]) {
       assert.equal((await print(content)).stdout, expected);
     }
-    const refusals = [[other, /another key/], [recipient, /has no line/], [
-      `${key}Q`,
-      /line 1 is no/,
-    ]] as const;
+    const refusals = [
+      [other, /another key/],
+      [recipient, /has no line/],
+      [`${key}Q`, /line 1 is no/],
+    ] as const;
     for (const [content, message] of refusals) {
       const { stderr } = await print(content);
       assert.match(stderr, message);
@@ -247,12 +248,10 @@ Deno.test("a private or mistyped key is refused as a recipient, and a private on
     for (const [given, message] of [[key, /is a private key/], [mistyped, /mistyped/]] as const) {
       const set = ["--set", "backup.to=/backup", "--set", `backup.age_recipients=${given}`];
       for (
-        const args of [["backup", "/b.snap", "--age-recipient", given], [
-          "check-config",
-          "-i",
-          "host1",
-          ...set,
-        ]]
+        const args of [
+          ["backup", "/b.snap", "--age-recipient", given],
+          ["check-config", "-i", "host1", ...set],
+        ]
       ) {
         const { stdout, stderr } = await on(cluster, args, { disk });
         assert.match(stderr, message);

@@ -75,11 +75,10 @@ Deno.test("recover reads a checkpoint and its value files, and changes nothing",
   const before = structuredClone(filesOf(disk, "/n1"));
   assert.equal((await recover(disk, "/n1")).exit, 0);
   const items = await recovered(disk);
-  assert.deepEqual([Object.keys(items).length, items["k0"], items["k3"]], [
-    ITEMS,
-    "<value 0>",
-    "<value 3>+",
-  ]);
+  assert.deepEqual(
+    [Object.keys(items).length, items["k0"], items["k3"]],
+    [ITEMS, "<value 0>", "<value 3>+"],
+  );
   const single = await keva(["recover", "/n1", "--to", "/new", "--cluster-name", "sim"], { disk });
   assert.match(single.stdout, /Recovered 30 items to \/new/);
   assert.deepEqual(filesOf(disk, "/n1"), before);
@@ -173,11 +172,10 @@ Deno.test("a value that is lost while recover writes leaves no result", async ()
       readLine,
     };
     const { exit, stderr } = await keva(["recover", "/n1", "--to", target], { disk, overrides });
-    assert.deepEqual([exit, disk.exists("/r.snap"), disk.exists("/new/identity")], [
-      1,
-      false,
-      false,
-    ]);
+    assert.deepEqual(
+      [exit, disk.exists("/r.snap"), disk.exists("/new/identity")],
+      [1, false, false],
+    );
     assert.match(stderr, /^keva: the value of "k1" cannot be read [^\n]*; try again[^\n]*\n$/);
   }
 });

@@ -289,10 +289,7 @@ test("export spares other files, and replaces none with an empty configuration",
   await Deno.writeTextFile(`${t.folder}/f.new`, "mine");
   assert.equal((await t.keva("export a/ --format toml --file @/f")).exit, 0);
   const { exit, stderr } = await t.keva("export b/ --format toml --file @/f");
-  assert.deepEqual([exit, stderr], [
-    1,
-    "keva: no key begins with b/\n",
-  ]);
+  assert.deepEqual([exit, stderr], [1, "keva: no key begins with b/\n"]);
   assert.deepEqual(nativeDisk().list(t.folder), ["f", "f.new"]);
   assert.equal(await Deno.readTextFile(`${t.folder}/f`), "l = [1, 3, 4]\n");
 });

@@ -126,10 +126,10 @@ Deno.test("import stops at the first line that fails, and reports how many items
     const refused = await on(cluster, ["import"], { stdin: good("4") + long });
     assert.match(refused.stderr, /^keva: line 2: the key has 4097 bytes/);
     const binary = await keva(["import"], { stdin: Uint8Array.of(255, 10) });
-    assert.deepEqual([binary.exit, binary.stderr], [
-      1,
-      "keva: line 1 is not UTF-8 text; save it as UTF-8\nkeva: nothing was stored\n",
-    ]);
+    assert.deepEqual(
+      [binary.exit, binary.stderr],
+      [1, "keva: line 1 is not UTF-8 text; save it as UTF-8\nkeva: nothing was stored\n"],
+    );
   }));
 
 Deno.test("import does not read from a terminal, and reports files that it cannot read", async () => {

@@ -20,10 +20,10 @@ testWith(
       assert.equal((await keva("export a/ --file @/.env")).exit, 0);
       const { uid, gid, mode } = Deno.statSync(`${folder}/real`);
       assert.deepEqual([uid, gid, (mode ?? 0) & 0o777], [SERVICE, GROUP, 0o644]);
-      assert.deepEqual([
-        Deno.readLinkSync(`${folder}/.env`),
-        Deno.readTextFileSync(`${folder}/real`),
-      ], ["real", "PORT=2\n"]);
+      assert.deepEqual(
+        [Deno.readLinkSync(`${folder}/.env`), Deno.readTextFileSync(`${folder}/real`)],
+        ["real", "PORT=2\n"],
+      );
     }),
 );
 

@@ -62,12 +62,10 @@ Deno.test("list and get --prefix", (t) =>
     await t.step("--json has keys and values in base64 and as text", async () => {
       for (const line of ["get app/name", "get --prefix app/n", "list app/n --values"]) {
         const { key, value, keyText, valueText } = JSON.parse(await printed(`${line} --json`));
-        assert.deepEqual([key, value, keyText, valueText], [
-          btoa("app/name"),
-          "w6Q=",
-          "app/name",
-          "ä",
-        ]);
+        assert.deepEqual(
+          [key, value, keyText, valueText],
+          [btoa("app/name"), "w6Q=", "app/name", "ä"],
+        );
       }
     });
   }));

@@ -77,13 +77,16 @@ Deno.test("delete --prefix removes all items in one transaction, or in several i
   // The keys have the maximum length, so the end of a part cannot be made by adding a byte to a
   // key.
   const keys = Array.from({ length: 4_001 }, (_, i) => ({ key: `a/${i}`.padEnd(4096, "-") }));
-  const parts = await against([
-    TOO_MANY(),
-    page(keys),
-    done({ revision: 4, branch: "then", results: [{ deleted: 4_000 }] }),
-    page(keys.slice(-1)),
-    done({ revision: 5, branch: "then", results: [{ deleted: 1 }] }),
-  ], ["delete", "--prefix", "a/", "--json"]);
+  const parts = await against(
+    [
+      TOO_MANY(),
+      page(keys),
+      done({ revision: 4, branch: "then", results: [{ deleted: 4_000 }] }),
+      page(keys.slice(-1)),
+      done({ revision: 5, branch: "then", results: [{ deleted: 1 }] }),
+    ],
+    ["delete", "--prefix", "a/", "--json"],
+  );
   assert.equal(parts.stdout, '{"deleted":4001}\n');
   const end = utf8(keys.at(-1)?.key ?? "").toBase64();
   assert.ok(parts.calls[2]?.includes(`"prefixBase64":"YS8=","endBase64":"${end}"`));
@@ -91,22 +94,27 @@ Deno.test("delete --prefix removes all items in one transaction, or in several i
 });
 
 Deno.test("delete --prefix that fails reports how many items were removed", async () => {
-  const { exit, stderr } = await against([
-    TOO_MANY(),
-    page(Array.from({ length: 4_001 }, (_, i) => ({ key: `${i}` }))),
-    done({ revision: 4, branch: "then", results: [{ deleted: 4_000 }] }),
-    problem(403, { code: "forbidden", effect: "none", detail: "No." }),
-  ], ["delete", "--raw-prefix", "a"]);
+  const { exit, stderr } = await against(
+    [
+      TOO_MANY(),
+      page(Array.from({ length: 4_001 }, (_, i) => ({ key: `${i}` }))),
+      done({ revision: 4, branch: "then", results: [{ deleted: 4_000 }] }),
+      problem(403, { code: "forbidden", effect: "none", detail: "No." }),
+    ],
+    ["delete", "--raw-prefix", "a"],
+  );
   assert.equal(exit, 1);
   assert.match(stderr, /No\..*\nkeva: deleted 4000 items before that; run it again\n$/);
 });
 
 Deno.test("delete removes all items only with --all", async () => {
   for (
-    const args of [["--prefix", ""], ["--prefix", "", "--key-hex"], ["--prefix", "$''"], [
-      "a",
-      "--all",
-    ]]
+    const args of [
+      ["--prefix", ""],
+      ["--prefix", "", "--key-hex"],
+      ["--prefix", "$''"],
+      ["a", "--all"],
+    ]
   ) {
     const { exit, calls } = await against([], ["delete", ...args]);
     assert.deepEqual([exit, calls], [2, []], args.join(" "));
@@ -125,9 +133,10 @@ Deno.test("delete --prefix refuses the conditions for a single key", async () =>
 
 Deno.test("txn sends a transaction from a file or a pipe, and prints the results", async () => {
   const text = '{"then":[{"op":"get","key":"a"},{"op":"sum","key":"n","value":"5"}]}';
-  const results = [{ found: true, revision: 1, contentType: "", valueBase64: "/w==" }, {
-    value: "9223372036854775807",
-  }];
+  const results = [
+    { found: true, revision: 1, contentType: "", valueBase64: "/w==" },
+    { value: "9223372036854775807" },
+  ];
   const answer = () => done({ revision: 8, branch: "then", results });
   const fromPipe = await against([answer()], ["txn"], { stdin: utf8(text) });
   const fromFile = await against([answer()], ["txn", "f"], { files: { f: utf8(text) } });

@@ -111,9 +111,10 @@ Deno.test("what later change files revoke stays revoked and is named, unless tha
   await change([TOKENS.delete("kept")], [TOKENS.isAt("kept", 1)]);
 
   const { records, stderr, tokens, rules } = await restore(disk, BACKUPS, "--at", at);
-  assert.deepEqual([tokens, rules, CERTIFICATES.names(records)], [["kept", "user"], [READ], [
-    "c2",
-  ]]);
+  assert.deepEqual(
+    [tokens, rules, CERTIFICATES.names(records)],
+    [["kept", "user"], [READ], ["c2"]],
+  );
   assert.equal(TOKENS.get(records, "user")?.check.id, "b".repeat(12));
   assert.equal(AUTHORITY.get(records)?.id, "new");
   for (const text of ["token leaked", "token replaced", "c1 of ann", "later password", WRITE]) {
@@ -233,9 +234,10 @@ Deno.test("authentication that was enabled later stays enabled, and root can log
     ENFORCEMENT.set(true),
   ]);
   const { records, tokens, rules } = await restore(disk, BACKUPS, "--at", at);
-  assert.deepEqual([ENFORCEMENT.get(records), tokens, rules], [true, ["root"], [
-    "g, root, role:root",
-  ]]);
+  assert.deepEqual(
+    [ENFORCEMENT.get(records), tokens, rules],
+    [true, ["root"], ["g, root, role:root"]],
+  );
 });
 
 Deno.test("a restored cluster encrypts for the keys that the old one had last", async () => {

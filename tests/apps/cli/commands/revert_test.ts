@@ -155,10 +155,10 @@ Deno.test("the undo of a revert or an import takes keys out of the lease that it
       const { stdout, stderr } = await keva(`${undo} --yes`);
       assert.match(stdout, /Reverted 2 keys/);
       assert.doesNotMatch(stderr, /--leased/);
-      assert.deepEqual([(await client.get("app/a"))?.lease, await client.get("app/b")], [
-        undefined,
-        null,
-      ]);
+      assert.deepEqual(
+        [(await client.get("app/a"))?.lease, await client.get("app/b")],
+        [undefined, null],
+      );
       assert.equal((await keva("export app/")).stdout, wanted);
       assert.equal(
         (await keva(`${undo} --dry-run`)).stdout,
@@ -370,10 +370,10 @@ Deno.test("the printed undo lists and keeps later writes, which can be overwritt
       answer: () => client.put("app/b", "late").then(() => "y"),
     });
     assert.match(stdout, /^= app\/a .*changed again.*Skipped 2 keys.*Reverted 2 keys/s);
-    assert.deepEqual([exit, await itemsOf(client)], [
-      0,
-      "app/a=registered app/b=late app/c=old app/d=old app/e=new",
-    ]);
+    assert.deepEqual(
+      [exit, await itemsOf(client)],
+      [0, "app/a=registered app/b=late app/c=old app/d=old app/e=new"],
+    );
     const overwrite = `${undo.replace("skip", "overwrite")} --yes --values`;
     assert.match(
       (await keva(overwrite)).stdout,
@@ -502,10 +502,10 @@ Deno.test("diff and revert take a prefix from a backup, and leave running progra
       await itemsOf(client),
       "app/a=old app/b=old app/held=old app/same=old app/ttl=old app/up=new other=new",
     );
-    assert.deepEqual([
-      (await client.get("app/held"))?.lease,
-      (await client.get("app/ttl"))?.expiresMs,
-    ], [lease, 4e12]);
+    assert.deepEqual(
+      [(await client.get("app/held"))?.lease, (await client.get("app/ttl"))?.expiresMs],
+      [lease, 4e12],
+    );
     assert.match(
       (await keva("revert app/ --backup - --yes", { stdin })).stdout,
       /nothing to revert/,
@@ -513,10 +513,11 @@ Deno.test("diff and revert take a prefix from a backup, and leave running progra
     await keva(`${commandIn(done)} --yes`);
     assert.equal(await itemsOf(client), wrong);
     for (
-      const [rule, items] of [["fail", /^app.b=fail/], ["skip", /^app.a=old app.b=skip/], [
-        "overwrite",
-        /b=old/,
-      ]] as const
+      const [rule, items] of [
+        ["fail", /^app.b=fail/],
+        ["skip", /^app.a=old app.b=skip/],
+        ["overwrite", /b=old/],
+      ] as const
     ) {
       const intercept = async (url: string) =>
         void (/txn|key\//.test(url) && await client.put("app/b", rule));
@@ -697,11 +698,10 @@ for (const quota of ["q/", "q/in_"]) {
         return (await keva("import --format env --prefix q/ --prune", { stdin })).exit;
       };
       assert.deepEqual([await exitOf("a", 900), await itemsOf(client)], [1, ""]);
-      assert.deepEqual([await exitOf("a", 300), await exitOf("b", 430), await exitOf("c", 900)], [
-        0,
-        0,
-        1,
-      ]);
+      assert.deepEqual(
+        [await exitOf("a", 300), await exitOf("b", 430), await exitOf("c", 900)],
+        [0, 0, 1],
+      );
       assert.equal((await itemsOf(client)).match(/q.in_b/g)?.length, 430);
       const stdin = `in_long=${"v".repeat(50_000)}`;
       assert.match(

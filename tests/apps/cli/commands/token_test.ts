@@ -78,11 +78,10 @@ laptopTest(
 laptopTest("a prefix without its slash grants nothing unasked", async ({ cluster, laptop }) => {
   await laptop.logIn(cluster, "ann");
   const before = await laptop.ok(["token", "list"]);
-  const grants = [["token", "create", "shop", "--prefix", "shop"], [
-    "policy",
-    "add",
-    "p, ci, shop, read",
-  ]];
+  const grants = [
+    ["token", "create", "shop", "--prefix", "shop"],
+    ["policy", "add", "p, ci, shop, read"],
+  ];
   for (const line of grants) assert.match(await laptop.fails(line), /write shop\/ for that folder/);
   assert.equal(await laptop.ok(["token", "list"]), before);
   for (const line of grants) await laptop.ok([...line, "--raw-prefix"]);

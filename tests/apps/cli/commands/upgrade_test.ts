@@ -62,11 +62,14 @@ Deno.test("upgrade names the next step also between versions with the same forma
 Deno.test("upgrade finish says what it has done, and who has not confirmed it", async () => {
   const cluster = fakeCluster(Response.json({ level: 5, pending: ["n3"] }));
   const { exit, stdout, stderr } = await keva(["upgrade", "finish"], { cluster });
-  assert.deepEqual([exit, stdout, stderr], [
-    0,
-    "The upgrade is finished: the cluster has format version 5.\n",
-    "keva: n3 has not confirmed this yet\n",
-  ]);
+  assert.deepEqual(
+    [exit, stdout, stderr],
+    [
+      0,
+      "The upgrade is finished: the cluster has format version 5.\n",
+      "keva: n3 has not confirmed this yet\n",
+    ],
+  );
   const { method, url } = cluster.calls[0] as { method: string; url: string };
   assert.deepEqual([method, new URL(url).pathname], ["POST", "/v1/upgrade/finish"]);
 });

@@ -171,9 +171,13 @@ Deno.test("a single argument of watch is the prefix, also after --", async () =>
     assert.deepEqual([atob(sent ?? ""), command], [prefix, expected], args.join(" "));
   }
   for (
-    const args of [["p", "ls"], ["--", "ls", "-l"], ["p", "q", "--", "ls"], ["p", "--", ""], [
-      "--keep-going",
-    ]]
+    const args of [
+      ["p", "ls"],
+      ["--", "ls", "-l"],
+      ["p", "q", "--", "ls"],
+      ["p", "--", ""],
+      ["--keep-going"],
+    ]
   ) {
     assert.equal((await keva(["watch", ...args])).exit, 2, args.join(" "));
   }

@@ -314,9 +314,10 @@ Deno.test("a token goes to another machine without TLS only after http://", asyn
   const env = { KEVA_TOKEN: "t" };
   for (const command of ["get a", "status", "doctor", "watch a", "ui --no-open", "keys reload"]) {
     for (
-      const given of [{ env, files: { "./keva.toml": LISTED } }, {
-        env: { ...env, KEVA_ENDPOINTS: "a:2" },
-      }]
+      const given of [
+        { env, files: { "./keva.toml": LISTED } },
+        { env: { ...env, KEVA_ENDPOINTS: "a:2" } },
+      ]
     ) {
       const { sent, options } = setUp(given);
       const { stdout, stderr } = await keva(command.split(" "), options);

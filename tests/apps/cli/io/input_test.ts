@@ -41,17 +41,16 @@ Deno.test("values, items, transactions and tokens can be read from pipes", () =>
 Deno.test("an endless device is refused before anything is stored", () =>
   withCluster(async (cluster) => {
     const { exit, stderr } = await on(cluster, ["put", "k", "--file", "/dev/zero"], { overrides });
-    assert.deepEqual([exit, stderr], [
-      1,
-      "keva: /dev/zero is longer than 8388608 bytes, more than any node accepts\n",
-    ]);
+    assert.deepEqual(
+      [exit, stderr],
+      [1, "keva: /dev/zero is longer than 8388608 bytes, more than any node accepts\n"],
+    );
     for (
-      const args of [["import", "/dev/zero"], ["txn", "/dev/zero"], [
-        "get",
-        "k",
-        "--token-file",
-        "/dev/zero",
-      ]]
+      const args of [
+        ["import", "/dev/zero"],
+        ["txn", "/dev/zero"],
+        ["get", "k", "--token-file", "/dev/zero"],
+      ]
     ) {
       const refused = await on(cluster, args, { overrides });
       assert.notEqual(refused.exit, 0);

@@ -57,9 +57,10 @@ export class Node {
   start(options: Options, dice: Dice): RecoveredLog {
     const recovered = this.disk.crash();
     const { electionTicks, heartbeatTicks } = options;
-    this.raft = new Raft({ id: this.id, random: dice.fork(), electionTicks, heartbeatTicks }, {
-      ...recovered,
-    });
+    this.raft = new Raft(
+      { id: this.id, random: dice.fork(), electionTicks, heartbeatTicks },
+      { ...recovered },
+    );
     this.incarnation++;
     const { index } = recovered.snapshot.position;
     const digest = this.snapshots.get(index);

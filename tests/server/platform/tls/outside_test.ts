@@ -31,16 +31,21 @@ async function withStore({ pair, bundle }: Given, run: (store: BackupStore) => P
     ...bundle !== undefined && { AWS_CA_BUNDLE: "/ca.pem" },
   };
   try {
-    await run(openStore({ kind: "s3", bucket: "shop", key: "a" }, {
-      ports: { clock, disk, hash: nativeHash() },
-      settings: {},
-      outside: {
-        ...s3FetchAndEnvironment(),
-        variables,
-        home: undefined,
-        fetchRoleKeys: () => assert.fail("there is no role"),
-      },
-    }));
+    await run(
+      openStore(
+        { kind: "s3", bucket: "shop", key: "a" },
+        {
+          ports: { clock, disk, hash: nativeHash() },
+          settings: {},
+          outside: {
+            ...s3FetchAndEnvironment(),
+            variables,
+            home: undefined,
+            fetchRoleKeys: () => assert.fail("there is no role"),
+          },
+        },
+      ),
+    );
   } finally {
     await server.shutdown();
   }

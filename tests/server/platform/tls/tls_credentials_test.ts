@@ -38,15 +38,18 @@ async function meet(
 ): Promise<string | undefined> {
   assert.ok(tlsNetwork.check(credentials).ok);
   const accepted = Promise.withResolvers<string | undefined>();
-  const listener = await tlsNetwork.listen({ host: "127.0.0.1", port: 0 }, {
-    credentials: before,
-    clientsCertified: true,
-    accept: (connection) => {
-      accepted.resolve(connection.certified);
-      connection.close();
+  const listener = await tlsNetwork.listen(
+    { host: "127.0.0.1", port: 0 },
+    {
+      credentials: before,
+      clientsCertified: true,
+      accept: (connection) => {
+        accepted.resolve(connection.certified);
+        connection.close();
+      },
+      refused: (_, reason) => accepted.reject(new Error(reason)),
     },
-    refused: (_, reason) => accepted.reject(new Error(reason)),
-  });
+  );
   if (before !== credentials) listener.use(credentials);
   try {
     const asked = tlsFetch(trust);

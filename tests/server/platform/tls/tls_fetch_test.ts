@@ -180,8 +180,8 @@ Deno.test("tlsFetch() reports which certificate or key is wrong", () => {
 Deno.test("tlsFetch() starts no work that outlasts it", async () => {
   const script = `
     import { tlsFetch } from "${
-    import.meta.resolve("../../../../src/server/platform/tls/tls_fetch.ts")
-  }";
+      import.meta.resolve("../../../../src/server/platform/tls/tls_fetch.ts")
+    }";
     crypto.subtle.generateKey = async () => console.log("makes a key");
     Object.defineProperty(navigator, "hardwareConcurrency", { value: 2 });
     console.log(String(tlsFetch({}).ok));`;

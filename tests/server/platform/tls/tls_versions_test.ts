@@ -44,18 +44,21 @@ function showing({ certificate, privateKey }: Pair): Offer {
 
 /** Greets each client with its name and its protocol. */
 async function listen(options: Partial<TlsListenOptions> = {}): Promise<TlsListener & Disposable> {
-  const listener = await tlsNetwork.listen({ host: "127.0.0.1", port: 0 }, {
-    credentials,
-    clientsCertified: false,
-    accept: async (client) => {
-      const greeting = `${client.certified ?? "nobody"} ${client.alpn}`.trim();
-      // The client hangs up once it has the greeting, which may be before the write has returned.
-      await client.write(utf8(greeting)).catch(() => {});
-      client.close();
+  const listener = await tlsNetwork.listen(
+    { host: "127.0.0.1", port: 0 },
+    {
+      credentials,
+      clientsCertified: false,
+      accept: async (client) => {
+        const greeting = `${client.certified ?? "nobody"} ${client.alpn}`.trim();
+        // The client hangs up once it has the greeting, which may be before the write has returned.
+        await client.write(utf8(greeting)).catch(() => {});
+        client.close();
+      },
+      refused: () => {},
+      ...options,
     },
-    refused: () => {},
-    ...options,
-  });
+  );
   return { ...listener, [Symbol.dispose]: () => listener.close() };
 }
 

@@ -347,11 +347,10 @@ Deno.test("recovery prefers a halted node to old copies that lack what it has co
   const loaded = await recovery.load(() => Promise.resolve());
   assert.ok(loaded.ok);
   const { state } = loaded.value;
-  assert.deepEqual([recovery.found[0].id, state.size, recovery.isComplete(state)], [
-    "n1",
-    1,
-    false,
-  ]);
+  assert.deepEqual(
+    [recovery.found[0].id, state.size, recovery.isComplete(state)],
+    ["n1", 1, false],
+  );
 });
 
 Deno.test("recovery uses another directory if the log of the first needs a lost value", async () => {

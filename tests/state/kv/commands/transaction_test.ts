@@ -76,10 +76,10 @@ Deno.test("a transaction's steps see each other, and those who watch each of its
     ],
   });
   assert.equal(world.state.size, 0);
-  const told = await world.state.changes.since({ revision: 1, position: Infinity }, {
-    countMax: 10,
-    bytesMax: 1_000,
-  });
+  const told = await world.state.changes.since(
+    { revision: 1, position: Infinity },
+    { countMax: 10, bytesMax: 1_000 },
+  );
   assert.deepEqual(
     told?.changes.map(({ revision, position, key, item }) =>
       `${revision}.${position} ${item ? "+" : "-"}${latin1Text(key)}`

@@ -95,11 +95,10 @@ class World {
 }
 
 for (
-  const [name, keys, one] of [["few keys", someKeys, hash], [
-    "any keys",
-    anyKeys,
-    colliding,
-  ]] as const
+  const [name, keys, one] of [
+    ["few keys", someKeys, hash],
+    ["any keys", anyKeys, colliding],
+  ] as const
 ) {
   Deno.test(`Items are found, and in order, whatever became of others: ${name}`, async () => {
     await fc.assert(fc.property(steps(keys, 300), (all) => {

@@ -73,11 +73,10 @@ Deno.test("ImageLoader gives back the frozen state, and it goes on like the orig
     for (const name of ["\na", "ci\na", "ci\nb"]) {
       assert.deepEqual(copy.request(name), state.request(name));
     }
-    assert.deepEqual([copy.applied, copy.timeMs, copy.size], [
-      state.applied,
-      state.timeMs,
-      state.size,
-    ]);
+    assert.deepEqual(
+      [copy.applied, copy.timeMs, copy.size],
+      [state.applied, state.timeMs, state.size],
+    );
     applyAll(state, after);
     applyAll(copy, after);
     assert.equal(copy.digest(), state.digest());

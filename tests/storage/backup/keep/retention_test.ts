@@ -32,14 +32,17 @@ async function left(
   { keep = KEEP, damaged = [], nowMs = NOW_MS }: Given = {},
 ): Promise<{ readonly left: string[]; readonly read: string[] }> {
   const read: string[] = [];
-  const expired = await expiredFiles({ full: files, changes: [] }, {
-    keep,
-    nowMs,
-    isValid: (file) => {
-      read.push(file);
-      return Promise.resolve(ok(!damaged.includes(file)));
+  const expired = await expiredFiles(
+    { full: files, changes: [] },
+    {
+      keep,
+      nowMs,
+      isValid: (file) => {
+        read.push(file);
+        return Promise.resolve(ok(!damaged.includes(file)));
+      },
     },
-  });
+  );
   assert.ok(expired.ok);
   return { left: files.filter((file) => !expired.value.full.includes(file)), read };
 }
@@ -97,11 +100,10 @@ Deno.test("a backup is deleted only if the one that is kept in its place can be 
 
 Deno.test("nothing is read while nothing can be deleted, and nothing is deleted after an error", async () => {
   assert.deepEqual((await left(hourly(40))).read, []);
-  const failed = await expiredFiles({ full: hourly(100), changes: [] }, {
-    keep: KEEP,
-    nowMs: NOW_MS,
-    isValid: () => Promise.resolve(err("the store does not answer")),
-  });
+  const failed = await expiredFiles(
+    { full: hourly(100), changes: [] },
+    { keep: KEEP, nowMs: NOW_MS, isValid: () => Promise.resolve(err("the store does not answer")) },
+  );
   assert.deepEqual(failed, err("the store does not answer"));
 });
 
@@ -115,12 +117,15 @@ async function keptChains(given: Given & { readonly isStoreFull?: boolean }): Pr
     last,
     atMs: NOW_MS - age * HOUR_MS,
   }));
-  const expired = await expiredFiles({ full, changes }, {
-    keep: { allMs: 3.5 * HOUR_MS, daysMs: 0, monthsMs: 0 },
-    nowMs: NOW_MS,
-    isValid: (file) => Promise.resolve(ok(!given.damaged?.includes(file))),
-    ...given,
-  });
+  const expired = await expiredFiles(
+    { full, changes },
+    {
+      keep: { allMs: 3.5 * HOUR_MS, daysMs: 0, monthsMs: 0 },
+      nowMs: NOW_MS,
+      isValid: (file) => Promise.resolve(ok(!given.damaged?.includes(file))),
+      ...given,
+    },
+  );
   assert.ok(expired.ok);
   return [
     full.flatMap((file, age) => expired.value.full.includes(file) ? [] : [age]),
@@ -142,13 +147,10 @@ Deno.test("retention: changes stay as far back as the newest sound backup", asyn
 });
 
 Deno.test("retention: a damaged backup at the start of the period is replaced by the one before", async () => {
-  assert.deepEqual(await keptChains({ damaged: [hourly(10)[4]!] }), [[0, 1, 2, 3, 5], [
-    0,
-    1,
-    2,
-    3,
-    4,
-  ]]);
+  assert.deepEqual(await keptChains({ damaged: [hourly(10)[4]!] }), [
+    [0, 1, 2, 3, 5],
+    [0, 1, 2, 3, 4],
+  ]);
 });
 
 Deno.test("retention: in a full place, the changes before the newest backup make room", async () => {
@@ -159,24 +161,30 @@ for (const hasChanges of [true, false]) {
   Deno.test(`retention: the old backup that the leader continues stays; changes: ${hasChanges}`, async () => {
     const full = [name(NOW_MS - DAY_MS, 10), name(NOW_MS, 30)];
     const changes = hasChanges ? [{ name: "a", first: 8, last: 20, atMs: NOW_MS }] : [];
-    const expired = await expiredFiles({ full, changes }, {
-      keep: { allMs: HOUR_MS, daysMs: 0, monthsMs: 0 },
-      nowMs: NOW_MS,
-      isValid: () => Promise.resolve(ok(true)),
-      isContinuous: true,
-    });
+    const expired = await expiredFiles(
+      { full, changes },
+      {
+        keep: { allMs: HOUR_MS, daysMs: 0, monthsMs: 0 },
+        nowMs: NOW_MS,
+        isValid: () => Promise.resolve(ok(true)),
+        isContinuous: true,
+      },
+    );
     assert.deepEqual(expired, ok({ full: [], changes: [] }));
   });
 }
 
 Deno.test("retention: a quiet cluster keeps the backup from before the first period", async () => {
   const full = hourly(4);
-  const expired = await expiredFiles({ full, changes: [] }, {
-    keep: { allMs: 1.5 * HOUR_MS, daysMs: 0, monthsMs: 0 },
-    nowMs: NOW_MS,
-    isValid: () => Promise.resolve(ok(true)),
-    isContinuous: true,
-  });
+  const expired = await expiredFiles(
+    { full, changes: [] },
+    {
+      keep: { allMs: 1.5 * HOUR_MS, daysMs: 0, monthsMs: 0 },
+      nowMs: NOW_MS,
+      isValid: () => Promise.resolve(ok(true)),
+      isContinuous: true,
+    },
+  );
   assert.deepEqual(expired, ok({ full: [full[3]], changes: [] }));
 });
 
@@ -191,12 +199,10 @@ for (const isFirstDamaged of [false, true]) {
         if (file !== name(nowMs)) reads++;
         return Promise.resolve(ok(isSound(file)));
       };
-      const expired = await expiredFiles({ full, changes: [] }, {
-        keep: KEEP,
-        nowMs,
-        isValid,
-        isContinuous: true,
-      });
+      const expired = await expiredFiles(
+        { full, changes: [] },
+        { keep: KEEP, nowMs, isValid, isContinuous: true },
+      );
       assert.ok(expired.ok);
       full = full.filter((file) => !expired.value.full.includes(file));
     }
@@ -215,12 +221,15 @@ Deno.test("retention: an expired backup stays if it is about to become the base 
     { name: "b", first: 19, last: 22, atMs: NOW_MS - HOUR_MS + 1_000 },
   ];
   const at = (nowMs: number) =>
-    expiredFiles({ full, changes }, {
-      keep: { allMs: HOUR_MS, daysMs: 0, monthsMs: 0 },
-      nowMs,
-      isValid: () => Promise.resolve(ok(true)),
-      isContinuous: true,
-    });
+    expiredFiles(
+      { full, changes },
+      {
+        keep: { allMs: HOUR_MS, daysMs: 0, monthsMs: 0 },
+        nowMs,
+        isValid: () => Promise.resolve(ok(true)),
+        isContinuous: true,
+      },
+    );
   assert.deepEqual(await at(NOW_MS), ok({ full: [], changes: [] }));
   assert.deepEqual(await at(NOW_MS + 2_000), ok({ full: [full[0]], changes: ["a"] }));
 });

@@ -13,11 +13,14 @@ function directory(): BackupStore {
   const clock = systemClock();
   const disk = new MemoryDisk(clock);
   disk.makeDirectory("/backup");
-  return openStore({ kind: "path", path: "/backup" }, {
-    ports: { clock, disk, hash: nativeHash() },
-    settings: {},
-    outside: { web: () => assert.fail("a directory needs no store"), variables: {} },
-  });
+  return openStore(
+    { kind: "path", path: "/backup" },
+    {
+      ports: { clock, disk, hash: nativeHash() },
+      settings: {},
+      outside: { web: () => assert.fail("a directory needs no store"), variables: {} },
+    },
+  );
 }
 
 const PLACES: [string, () => BackupStore][] = [
@@ -83,15 +86,20 @@ Deno.test("requests are repeated with pauses while the store is overloaded or do
 Deno.test("a store that does not answer is given up after a time", async () => {
   const clock = new VirtualClock();
   const objects = new ObjectStore("shop");
-  const store = openStore({ kind: "s3", bucket: "shop", key: "" }, {
-    ports: { clock, disk: new MemoryDisk(clock), hash: nativeHash() },
-    settings: {},
-    outside: {
-      variables: objects.variables(ENDPOINT),
-      web: (_, { signal }) =>
-        new Promise((_, reject) => signal?.addEventListener("abort", () => reject(signal.reason))),
+  const store = openStore(
+    { kind: "s3", bucket: "shop", key: "" },
+    {
+      ports: { clock, disk: new MemoryDisk(clock), hash: nativeHash() },
+      settings: {},
+      outside: {
+        variables: objects.variables(ENDPOINT),
+        web: (_, { signal }) =>
+          new Promise((_, reject) =>
+            signal?.addEventListener("abort", () => reject(signal.reason))
+          ),
+      },
     },
-  });
+  );
   const { error } = await timed(clock, store.list());
   assert.equal(error, "store.test:9000 cannot be reached: no answer within 60 seconds");
 });
