@@ -1,6 +1,6 @@
 /** Counts what backups in a bucket cost, and times the real commands on a day of change files. */
 
-import { generateIdentity, identityToRecipient } from "age-encryption";
+import { generateX25519Identity, identityToRecipient } from "age-encryption";
 import { BINARY } from "../../tests/e2e/support/cluster.ts";
 import { output } from "../../tests/e2e/support/process.ts";
 import { ObjectStore } from "../../tests/support/object_store.ts";
@@ -29,7 +29,7 @@ const { hours = 24, writes = 1, delay = 30, encrypted, "no-count": noCount } = t
   "no-count": "switch",
 });
 if (!Deno.env.has("E2E_BINARY")) await buildBinary();
-const identity = await generateIdentity();
+const identity = await generateX25519Identity();
 const recipients = encrypted ? [await identityToRecipient(identity)] : [];
 
 const plan = { recipients, writesPerSecond: writes };

@@ -40,13 +40,16 @@ export type Encryption = {
 export const CHECKSUM_SUFFIX = ".sha256";
 const CHECKSUM_FILE_BYTES_MAX = 4_096;
 
-/** Names a public key with a wrong check sum, for which nobody has the private key. */
+/** Why no file can be encrypted for these keys. Nobody has the private key of a mistyped one. */
 export async function recipientsProblem({ age, recipients }: Encryption): Promise<string | null> {
   for (const key of recipients) {
     const problem = await age.keyProblem(key);
     if (problem !== null) return `${key} is no public key, because ${problem}`;
   }
-  return null;
+  const kinds = new Set(recipients.map((key) => /^age1(tag)?pq1/.test(key)));
+  return kinds.size > 1
+    ? "age does not mix post-quantum keys with others, which would undo their protection; use one kind"
+    : null;
 }
 
 /** Eight digits that stand for a set of public keys, or undefined if there is none. */

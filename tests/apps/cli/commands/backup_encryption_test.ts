@@ -1,14 +1,14 @@
 /** A cluster that encrypts its backups does so for every command, and after a restore. */
 
 import assert from "node:assert/strict";
-import { generateIdentity, identityToRecipient } from "age-encryption";
+import { generateX25519Identity, identityToRecipient } from "age-encryption";
 import { latin1Text } from "../../../../src/base/mod.ts";
 import type { Context } from "../../../../src/apps/cli/mod.ts";
 import { until } from "../../../support/wait.ts";
 import { keva } from "../fake_context.ts";
 import { machine, type Running, Site, writeFile } from "../machines.ts";
 
-const key = await generateIdentity();
+const key = await generateX25519Identity();
 const recipient = await identityToRecipient(key);
 const ENCRYPTED = /^age-encryption/;
 

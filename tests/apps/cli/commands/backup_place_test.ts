@@ -1,7 +1,11 @@
 /** The commands that read a place with backups, and those that encrypt and decrypt. */
 
 import assert from "node:assert/strict";
-import { generateHybridIdentity, generateIdentity, identityToRecipient } from "age-encryption";
+import {
+  generateHybridIdentity,
+  generateX25519Identity,
+  identityToRecipient,
+} from "age-encryption";
 import type { Disk } from "../../../../src/base/mod.ts";
 import { timeText } from "../../../../src/model/mod.ts";
 import { BACKUPS, SimCluster } from "../../../support/sim_cluster.ts";
@@ -157,7 +161,7 @@ Deno.test("a trace of a later change file keeps an older state from passing for 
 });
 
 Deno.test("no error repeats a private key or a password that was given by mistake", async () => {
-  const key = await generateIdentity();
+  const key = await generateX25519Identity();
   for (
     const args of [
       ["a.snap", "--age-identity", `# key\n${key}`],
@@ -181,7 +185,7 @@ Deno.test("--at is refused for a single file", () =>
 
 Deno.test("an encrypted backup is checked without its key, and read only with it", () =>
   withBackup(async (cluster, disk) => {
-    const [key, other] = [await generateIdentity(), await generateIdentity()];
+    const [key, other] = [await generateX25519Identity(), await generateX25519Identity()];
     const recipient = await identityToRecipient(key);
     const saved = await on(cluster, ["backup", "/b.snap", "--age-recipient", recipient], { disk });
     assert.match(saved.stdout, /^Wrote \/b\.snap\.age \(2 items/);
@@ -239,7 +243,7 @@ Deno.test("an encrypted backup is checked without its key, and read only with it
 
 Deno.test("a private or mistyped key is refused as a recipient, and a private one is not shown", () =>
   withBackup(async (cluster, disk) => {
-    const key = await generateIdentity();
+    const key = await generateX25519Identity();
     const mistyped = (await identityToRecipient(key)).replace(
       /.$/,
       (last) => last === "q" ? "p" : "q",
@@ -269,6 +273,12 @@ Deno.test("a post-quantum key works, and a restore is refused if the new backups
     const save = (to: string) =>
       on(cluster, ["backup", "/b.snap", "--age-recipient", to], { disk });
     assert.match((await save(recipient.slice(0, -1))).stderr, /mistyped or missing/);
+    const classic = await identityToRecipient(await generateX25519Identity());
+    const both = [recipient, classic].flatMap((one) => ["--age-recipient", one]);
+    assert.match(
+      (await on(cluster, ["backup", "/b.snap", ...both], { disk })).stderr,
+      /use one kind/,
+    );
     assert.equal((await save(recipient)).exit, 0);
     writeFile(disk, "/key", key);
     for (const keys of [[], [recipient]]) {
