@@ -86,15 +86,12 @@ import {
 } from "../io/prefix_reach.ts";
 import { mayBeEmpty } from "../io/unset_values.ts";
 
+const FILE_SIZE_MAX = bytesText(limits.importFileBytesMax);
 const EPILOGUE = `
 With --prefix, FILE is a directory or a file of .env, Docker's variables, JSON, YAML or TOML. Nested names are joined by
 slashes, a list is one value, and values keep their spelling. The whole file is checked first, and
 only what differs is written. A file is stored at one revision; with more than ${limits.importSettingsMax} settings or
-${
-  bytesText(
-    limits.importFileBytesMax,
-  )
-} it needs --in-parts. What parsers read differently is refused, unless you add --lossy.
+${FILE_SIZE_MAX} it needs --in-parts. What parsers read differently is refused, unless you add --lossy.
 
 Without --prefix, FILE has items as "keva export" writes them: objects with key or key64, value or
 value64 (base64), contentType and expiresMs. The output of "keva list --values --json", "etcdctl get

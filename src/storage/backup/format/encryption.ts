@@ -40,7 +40,7 @@ export type Encryption = {
 export const CHECKSUM_SUFFIX = ".sha256";
 const CHECKSUM_FILE_BYTES_MAX = 4_096;
 
-/** Why no file can be encrypted for these keys. Nobody has the private key of a mistyped one. */
+/** Why backups cannot be encrypted for these keys, or null: one is mistyped, or their kinds differ. */
 export async function recipientsProblem({ age, recipients }: Encryption): Promise<string | null> {
   for (const key of recipients) {
     const problem = await age.keyProblem(key);
