@@ -30,5 +30,5 @@ round_on_etcd() {
 for ((number = $(date +%s%3N); ; number++)); do
   key=${PWD##*/}/$INSTANCE/$number
   "round_on_$STORE"
-  sleep 0.8
+  sleep 2
 done

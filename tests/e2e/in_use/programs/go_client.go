@@ -17,7 +17,7 @@ import (
 	"go.etcd.io/etcd/clientv3/concurrency"
 )
 
-const call, round, quiet = 5 * time.Second, 400 * time.Millisecond, 45 * time.Second
+const call, round, quiet = 5 * time.Second, time.Second, 45 * time.Second
 
 var client *clientv3.Client
 var stop = make(chan os.Signal, 1)

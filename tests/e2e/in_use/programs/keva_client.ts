@@ -56,7 +56,7 @@ const SETTINGS = ["user", "password", "host", "port"];
 const onError = (error: Error) => report("error", error);
 let [config, web]: (Live<Record<string, unknown>> | undefined)[] = [];
 let me: Registration | undefined;
-repeat(2 * ROUND_MS, async () => {
+repeat(ROUND_MS, async () => {
   config ??= await keva.live("client/config/", {
     onError,
     onChange(value) {
@@ -73,7 +73,7 @@ repeat(2 * ROUND_MS, async () => {
   const { revision } = await keva.txn({
     then: SETTINGS.map((name) => ({ op: "put", key: `client/config/${name}`, value })),
   });
-  while (config.revision < revision) await pause(ROUND_MS);
+  while (config.revision < revision) await pause(ROUND_MS / 10);
   ok("live");
   if (web.value[ME] === INSTANCE) ok("registered");
 });

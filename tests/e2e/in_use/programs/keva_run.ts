@@ -13,7 +13,7 @@ repeat(2_000, async () => {
   const [former, next] = [setting, `${Date.now()}`];
   setting = undefined;
   await keva.put(`run/${INSTANCE}/NUMBER`, next);
-  while (!starts().includes(next)) await pause(ROUND_MS);
+  while (!starts().includes(next)) await pause(ROUND_MS / 2);
   setting = next;
   if (starts().filter((one) => one === former).length > 1) report("lost", "a needless restart");
   ok("configured");

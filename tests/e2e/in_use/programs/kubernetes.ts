@@ -30,7 +30,7 @@ function apply(path: string, object: object) {
   return call(`${path}/${INSTANCE}?fieldManager=test`, { method: "PATCH", body });
 }
 
-repeat(2 * ROUND_MS, async () => {
+repeat(ROUND_MS, async () => {
   const data = { time: `${Date.now()}` };
   const { metadata } = await apply(MAPS, { apiVersion: "v1", kind: "ConfigMap", data });
   deliveries.written(Number(metadata.resourceVersion));

@@ -8,7 +8,11 @@ export const INSTANCE = process.env["INSTANCE"] as string;
 export const ENDPOINTS = process.env["ENDPOINTS"]?.split(",") ?? [];
 /** A call that takes longer counts as failed. */
 export const CALL_MS = 5_000;
-export const ROUND_MS = 400;
+/**
+ * All programs and nodes share the processors. At a faster pace they would fill two slow ones, and
+ * calls would miss their deadlines whatever the nodes do.
+ */
+export const ROUND_MS = 1_000;
 /** A watch of a quiet key has to resume from an old revision. */
 export const QUIET_MS = 45_000;
 
