@@ -129,12 +129,14 @@ export class NodeMetricsCollector {
       this.#leader = leader;
       this.#leaderChanges++;
     }
-    const { term, last, isVoter } = raft.status;
+    const { term, last, isVoter, isSuccessor } = raft.status;
+    const reason = isSuccessor ? "the former leader has handed over" : "no leader was heard";
     node.ports.log.info(role === "leader" ? "leading" : "following", {
       at: `${node.self}@${term}`,
       leader: leader ?? "none",
       last: `${last.index}@${last.term}`,
       voter: isVoter,
+      ...role === "leader" && { reason },
     });
   }
 

@@ -71,6 +71,24 @@ Deno.test("cluster: a follower's stalled disk delays no writes", async () => {
   assert.ok(tookMs < ELECTION_TIMEOUT_MS / 4, `${tookMs} ms`);
 });
 
+Deno.test("cluster: the log says why the leader has changed", async () => {
+  const cluster = await SimCluster.started({ nodes: 3 });
+  const lastLine = (id: string, event: string) =>
+    cluster.logged.get(id)?.findLast((line) => line.includes(event)) ?? "";
+  const first = await cluster.leader();
+  cluster.disk(first).holdSyncs();
+  await cluster.wait(cluster.offer(first, "a", "1"));
+  await cluster.clock.advance(3 * ELECTION_TIMEOUT_MS);
+  const second = await cluster.leader();
+  assert.match(lastLine(first, "handing leadership over"), /a sync of its disk has taken \d+ ms/);
+  assert.match(lastLine(second, "leading"), /the former leader has handed over/);
+  cluster.crash(first);
+  await cluster.start(first);
+  await cluster.put(first, "b", "2");
+  cluster.crash(second);
+  assert.match(lastLine(await cluster.leader(), "leading"), /no leader was heard/);
+});
+
 Deno.test("cluster: a leader's crash loses nothing and stops writes for less than two timeouts", async () => {
   const cluster = await SimCluster.started({ nodes: 3 });
   const leader = await cluster.leader();

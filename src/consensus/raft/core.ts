@@ -158,6 +158,8 @@ export class Core {
   /** How many elections (without pre-votes) and read confirmation rounds this process has begun. */
   elections = 0;
   readRounds = 0;
+  /** Whether this node began its last election because the leader told it to. */
+  isSuccessor = false;
 
   constructor(options: RaftOptions, recovered: RecoveredLog) {
     this.options = options;

@@ -45,6 +45,7 @@ function campaign(core: Core, kind: { pre: boolean; transfer: boolean }): void {
   const roundTripTicks = kind.pre ? 0 : Math.min(ticks, core.options.electionTicks);
   core.ticksTimeout = retryTicks(core) + roundTripTicks;
   core.campaign = { ...kind, granted: new Set(), refused: new Set(), ticks };
+  core.isSuccessor = kind.transfer;
   if (!kind.pre) core.enterCandidacy();
   for (const { id } of core.membership.voters) if (id !== core.id) requestVote(core, id, kind);
   // A pre-vote need not be stored. The real vote is counted in `onVoteStored`, when it is durable.

@@ -104,6 +104,8 @@ export type RaftStatus = {
   readonly snapshot: Position;
   readonly isVoter: boolean;
   readonly isBootstrapping: boolean;
+  /** Whether this node began its last election because the leader told it to. */
+  readonly isSuccessor: boolean;
   /** Counters since the start: ignored messages, own elections, and ReadIndex rounds as leader. */
   readonly ignored: number;
   readonly elections: number;
@@ -451,7 +453,7 @@ export class Raft {
 
   get status(): RaftStatus {
     const { role, term, vote, leader, commit, applied, log, snapshot, isVoter } = this.#core;
-    const { ignored, elections, readRounds } = this.#core;
+    const { isSuccessor, ignored, elections, readRounds } = this.#core;
     const { first, last, stable } = log;
     return {
       role,
@@ -466,6 +468,7 @@ export class Raft {
       snapshot: snapshot.position,
       isVoter,
       isBootstrapping: this.isBootstrapping,
+      isSuccessor,
       ignored,
       elections,
       readRounds,

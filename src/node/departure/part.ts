@@ -74,6 +74,9 @@ export class DeparturePart {
     // commit entries. The check is skipped just after a large delete: such a delete blocks the
     // event loop, so that even a healthy disk's sync looks slow.
     const stalledMs = largeDeletes.isRecent ? 0 : directory.wal.status().pendingSyncMs;
-    if (stalledMs > node.timing.electionTimeoutMs) raft.transfer();
+    if (stalledMs > node.timing.electionTimeoutMs && raft.transfer()) {
+      const reason = `a sync of its disk has taken ${Math.round(stalledMs)} ms so far`;
+      node.ports.log.warn("handing leadership over", { reason });
+    }
   }
 }
