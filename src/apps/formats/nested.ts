@@ -7,6 +7,7 @@
 
 import { bytesText, fromUtf8, limits, utf8 } from "../../base/mod.ts";
 import {
+  isDecimal,
   isPlaceholder,
   kindOf,
   lineTree,
@@ -15,6 +16,7 @@ import {
   type Member,
   NAME_DEPTH_MAX,
   NameTree,
+  STRING_TYPE,
   type Syntax,
   syntaxOf,
   TEXT_TYPE,
@@ -126,8 +128,12 @@ function storedValue(source: TreeFormat, tree: Tree, line: number | undefined): 
     const format = fitsJson(tree) ? json : source;
     return { value: utf8(format.inline(tree)), contentType: `application/${format.syntax}` };
   }
-  if (tree.text.isWellFormed()) return { value: utf8(tree.text), contentType: TEXT_TYPE };
-  throw new FormatError(line, "the value has an escape that is only half of a character");
+  if (!tree.text.isWellFormed()) {
+    throw new FormatError(line, "the value has an escape that is only half of a character");
+  }
+  // `getJson` parses plain text, and would make 1.1 of the version "1.10". Other strings keep their
+  // spelling when they are parsed, and stay plain, so that a counter still counts in a copy.
+  return { value: utf8(tree.text), contentType: isDecimal(tree.text) ? STRING_TYPE : TEXT_TYPE };
 }
 
 /** The entries must be in the order of their keys. Throws `CommandError` for a binary value. */

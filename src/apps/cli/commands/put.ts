@@ -1,12 +1,13 @@
 /** `keva put`: stores a value. */
 
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { jsonFault, usageError } from "../../../base/mod.ts";
+import { fromUtf8, jsonFault, usageError } from "../../../base/mod.ts";
 import { isJsonType } from "../../../model/mod.ts";
 import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { isBlank, readWholeInput } from "../io/input.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
+import { warn } from "../io/messages.ts";
 import {
   clientCommand,
   clientWriteOptions,
@@ -21,8 +22,8 @@ import { mayBeEmpty } from "../io/unset_values.ts";
 import { withCompletionKind } from "../io/value_kind.ts";
 
 const EPILOGUE = `
-Without VALUE and --file, the value is read from standard input. Empty input is refused: an empty
-value is written as "", with --empty.
+Without VALUE and --file, the value is read from standard input, with any line end. Empty input is
+refused: an empty value is written as "", with --empty.
 
 Without --content-type, the key keeps its type. If it holds JSON, or an imported number, date,
 boolean or list, a value of another kind is refused.
@@ -30,9 +31,13 @@ boolean or list, a value of another kind is refused.
 Examples:
   keva put greeting hello
   keva put logo.png --file logo.png --content-type image/png
-  date | keva put now
+  keva put now "$(date)"
   keva put session/ann open --if-revision 0 --ttl 30s
   keva put workers/a up --lease "$(keva lease grant 30)"`;
+
+const LINE_END =
+  "the value was stored with the line end of its input; to leave that out, pipe it " +
+  "from printf %s, and if it is meant, add --file -";
 
 export function putCommand(context: Context) {
   return clientCommand("put")
@@ -86,6 +91,10 @@ export function putCommand(context: Context) {
       );
       const line = options.json ? JSON.stringify({ revision }) : `stored at revision ${revision}`;
       context.stdout.write(`${line}\n`);
+      // `echo` adds one to a password, but a public key needs its own, so it cannot be dropped.
+      if ((argument ?? options.file ?? contentType) === undefined && isOneLine(value)) {
+        warn(context, LINE_END);
+      }
     });
 }
 
@@ -125,6 +134,12 @@ async function readValue(
     );
   }
   return value;
+}
+
+/** Whether this is text whose only line end is its last character. */
+function isOneLine(value: string | Uint8Array): boolean {
+  return typeof value !== "string" && value.indexOf(0x0a) === value.length - 1 &&
+    fromUtf8(value).ok;
 }
 
 /** A word such as `json` would make the key a string, and the next typo would be stored. */

@@ -141,6 +141,30 @@ test("a copy through JSON is read and updated as its original is", async (t) => 
   assert.equal(await t.client.update("b/n", (n = 0) => Math.min(n + 1, 100)), 6);
 });
 
+test("an imported version keeps its digits for every reader, also after a later write", async (t) => {
+  const stdin = '{"api": "1.9", "commit": "12e345", "price": "10.50"}';
+  await t.keva("import --prefix a/ --format json", { stdin });
+  await t.keva("put a/api 1.10");
+  assert.equal((await t.client.getJson("a/api"))?.value, "1.10");
+  assert.equal((await t.client.getJson("a/commit"))?.value, "12e345");
+  assert.equal(await t.client.update("a/api", (one = "") => one), "1.10");
+  assert.equal(await t.client.update("a/api", (one = "") => one.replace("10", "20")), "1.20");
+  assert.equal(await t.client.update("a/api", (one = "") => `${one}-beta`), "1.20-beta");
+  for (const add of [(n = 0) => n + 1, (n = 0) => Math.min(n + 1, 100)]) {
+    await assert.rejects(t.client.update("a/price", add), /may be a string or a number/);
+  }
+  assert.equal(await t.client.update("a/price", (n = 0) => Number(n) + 1), 11.5);
+});
+
+test("put names the line end that echo has added, and stores it", async (t) => {
+  const { exit, stderr } = await t.keva("put password", { stdin: "secret\n" });
+  assert.deepEqual([exit, (await t.client.get("password"))?.text()], [0, "secret\n"]);
+  assert.match(stderr, /stored with the line end/);
+  for (const [flags, stdin] of [["", "a"], ["", "a\nb\n"], [" --file -", "a\n"]] as const) {
+    assert.equal((await t.keva(`put other${flags}`, { stdin })).stderr, "");
+  }
+});
+
 test("getJson rounds no integer in plain text, and gives an imported date as a string", async (t) => {
   await t.keva("import --prefix a/ --format env", { stdin: "ID=1234567890123456789" });
   await t.keva("import --prefix a/ --format yaml", { stdin: "day: 2026-01-02" });
