@@ -35,4 +35,4 @@ export {
   keptReason,
   revertActionOf,
 } from "./reverts.ts";
-export { isDecimal, isJsonType, parseTypedValue, syntaxOf, typedJson } from "./typed_value.ts";
+export { isJsonType, parseTypedValue, syntaxOf, typedJson } from "./typed_value.ts";

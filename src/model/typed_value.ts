@@ -59,8 +59,3 @@ function parseExactly(json: string): unknown {
       typeof value === "number" && isRoundedInteger(source) ? BigInt(source) : value,
   );
 }
-
-/** Whether text is a number of JSON such as 1.10 or 12e3, which may be a version or a hash instead. */
-export function isDecimal(text: string): boolean {
-  return /^\s*-?(0|[1-9]\d*)(?=[.e])(\.\d+)?(e[+-]?\d+)?\s*$/i.test(text);
-}

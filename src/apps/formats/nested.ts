@@ -7,7 +7,6 @@
 
 import { bytesText, fromUtf8, limits, utf8 } from "../../base/mod.ts";
 import {
-  isDecimal,
   isPlaceholder,
   kindOf,
   lineTree,
@@ -16,7 +15,6 @@ import {
   type Member,
   NAME_DEPTH_MAX,
   NameTree,
-  STRING_TYPE,
   type Syntax,
   syntaxOf,
   TEXT_TYPE,
@@ -27,7 +25,7 @@ import {
 import { type Entry, textOf, type WriteOptions } from "./entry.ts";
 import { fitsJson, json } from "./json.ts";
 import { toml } from "./toml.ts";
-import { translated } from "./translate.ts";
+import { respelled } from "./respell.ts";
 import {
   type FileOptions,
   FormatError,
@@ -128,12 +126,8 @@ function storedValue(source: TreeFormat, tree: Tree, line: number | undefined): 
     const format = fitsJson(tree) ? json : source;
     return { value: utf8(format.inline(tree)), contentType: `application/${format.syntax}` };
   }
-  if (!tree.text.isWellFormed()) {
-    throw new FormatError(line, "the value has an escape that is only half of a character");
-  }
-  // `getJson` parses plain text, and would make 1.1 of the version "1.10". Other strings keep their
-  // spelling when they are parsed, and stay plain, so that a counter still counts in a copy.
-  return { value: utf8(tree.text), contentType: isDecimal(tree.text) ? STRING_TYPE : TEXT_TYPE };
+  if (tree.text.isWellFormed()) return { value: utf8(tree.text), contentType: TEXT_TYPE };
+  throw new FormatError(line, "the value has an escape that is only half of a character");
 }
 
 /** The entries must be in the order of their keys. Throws `CommandError` for a binary value. */
@@ -155,7 +149,7 @@ function exportedValue(
   const { tree, from } = typedValue(entry) ?? {};
   if (tree && isFolder(tree, entry.name.split("/").length - 1)) {
     lose("is an object in one key, which an import would split; it would be a string");
-  } else if (tree && from) return translated(tree, { from, to: format.syntax, lose });
+  } else if (tree && from) return respelled(tree, { from, to: format.syntax, lose });
   else if (syntaxOf(entry.contentType) === "json") {
     lose("is not the JSON that its type says, or has a name twice; it would be a string");
   }

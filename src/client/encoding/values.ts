@@ -54,7 +54,11 @@ function textOf(item: Stored): string {
   throw invalidValue(`${valueName(item)} is not text`, "Use its bytes in value.");
 }
 
-/** Reads JSON whatever its content type is, and what an import has stored in YAML or TOML. */
+/**
+ * Reads JSON whatever its content type is, and what an import has stored in YAML or TOML. Imported
+ * strings are parsed too, because an export writes a counter in plain text as a string, and its copy
+ * has to go on counting.
+ */
 export function jsonOf(item: Stored): unknown {
   if (item.contentType === STRING_TYPE) return textOf(item);
   const text = textOf(item).replace(/^\ufeff/, "");

@@ -1,14 +1,7 @@
 /** Gives the value of a key to the function of an update, and stores its result with the same meaning. */
 
 import { printedKey, utf8 } from "../../base/mod.ts";
-import {
-  isDecimal,
-  isJsonType,
-  isRoundedInteger,
-  kindOf,
-  STRING_TYPE,
-  typedJson,
-} from "../../model/mod.ts";
+import { isJsonType, isRoundedInteger, kindOf, STRING_TYPE, typedJson } from "../../model/mod.ts";
 import type { Bytes, Item } from "../types.ts";
 import {
   invalidValue,
@@ -102,31 +95,27 @@ function fitsType(text: string, { kind, item }: Decoded): boolean {
 }
 
 /**
- * Text such as 1.10 may be a number or a version. If the function seems to expect the reading that it
- * did not get, its result counts only if it is the same for both.
+ * Text such as 1.10 may be a number or a version. If a function makes a string of the number, it may
+ * have expected the text, so its result counts only if it is the same for both.
  */
-async function checkReading<T>(old: Decoded, change: Change<T>, result: T): Promise<void> {
-  const { item, kind, value } = old;
-  const resultFor = (other: unknown) =>
-    Promise.resolve(other as T).then(change).catch(() => result);
-  const mixedUp = (type: string) =>
-    invalidValue(
-      `${printedKey(item.key)} may be a string or a ${type}, ` +
-        "and the update differs for them, so nothing was stored",
-      `Use get and put with ifRevision, or keep a ${type} in the key.`,
-    );
-  // A copy through JSON makes a string of the price 10.50, to which `n + 1` would append.
-  if (item.contentType === STRING_TYPE && isDecimal(value as string) && result !== value) {
-    const other = await resultFor(Number(value));
-    if (typeof other === "number" && other !== result) throw mixedUp("number");
-  }
+async function checkReading<T>(
+  { item, kind, value }: Decoded,
+  change: Change<T>,
+  result: T,
+): Promise<void> {
   const isGuess = kind === "untyped" && ["number", "boolean"].includes(typeof value);
   if (!isGuess || typeof result !== "string") return;
   const text = readable(item).text().trim();
-  if (await resultFor(text) === result) return;
+  if (await Promise.resolve(text as T).then(change).catch(() => result) === result) return;
   // Two results of a function that reads the clock or makes a random id cannot be compared.
   // They are safe only if parsing has lost no digit.
-  if (String(value) !== text || await change(value as T) === result) throw mixedUp(typeof value);
+  if (String(value) === text && await change(value as T) !== result) return;
+  throw invalidValue(
+    `${
+      printedKey(item.key)
+    } may be a string or a ${typeof value}, and the update differs for them, so nothing was stored`,
+    `Return a ${typeof value}, or use get and put with ifRevision.`,
+  );
 }
 
 function isJson(text: string): boolean {

@@ -24,7 +24,7 @@ import {
   mayHaveOpenConnection,
 } from "./kept_connections.ts";
 import type { EndpointSelector } from "./node_order.ts";
-import { OverdueAttempts } from "./overdue_attempts.ts";
+import { LateAnswers } from "./late_answers.ts";
 import { OwnCluster } from "./own_cluster.ts";
 import { moreSpecific, RoundFailures } from "./round_failures.ts";
 import { FETCH_SETTINGS, isBun, isFrameworkSignal } from "../runtime.ts";
@@ -116,7 +116,7 @@ type Call<T> = {
   readonly receive: Receive<T>;
   readonly effects: EffectTracker;
   readonly isStream?: boolean;
-  readonly overdue?: OverdueAttempts<T> | undefined;
+  readonly overdue?: LateAnswers<T> | undefined;
 };
 
 export class Transport {
@@ -163,7 +163,7 @@ export class Transport {
     const deadline = begin(request);
     const [key, doubts] = [request.idempotencyKey, this.#doubtfulWrites];
     const effects = new EffectTracker(request, key ? doubts.get(key) : undefined);
-    const overdue = mayOverlap(request) ? new OverdueAttempts<Answer>(deadline) : undefined;
+    const overdue = mayOverlap(request) ? new LateAnswers<Answer>(deadline) : undefined;
     try {
       return await this.#firstAnswer({ request, receive: wholeAnswer, effects, overdue }, deadline);
     } catch (error) {
@@ -185,7 +185,7 @@ export class Transport {
    */
   async open(request: Request): Promise<Omit<Answer, "body">> {
     const deadline = begin(request);
-    const overdue = new OverdueAttempts<Omit<Answer, "body">>(deadline, { isStream: true });
+    const overdue = new LateAnswers<Omit<Answer, "body">>(deadline, { isStream: true });
     const call = { request, effects: new EffectTracker(request), overdue, isStream: true };
     let answer;
     try {

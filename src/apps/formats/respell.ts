@@ -6,7 +6,7 @@ import { newMapping } from "./tree.ts";
 /** The dates and times that both YAML and TOML 1.0 have. */
 const COMMON_TIME = /^\d{4}-\d\d-\d\d([T ]\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)?)?$/;
 
-type Translation = {
+type Respelling = {
   readonly from: Syntax;
   readonly to: Syntax;
   /** Takes the rest of a sentence that begins with the key. It quotes no value, which may be secret. */
@@ -14,23 +14,23 @@ type Translation = {
 };
 
 /** Undefined for a null in TOML, where a missing name comes closest. */
-export function translated(tree: Tree, how: Translation): Tree | undefined {
+export function respelled(tree: Tree, how: Respelling): Tree | undefined {
   if (tree.kind === "list") {
     // Leaving an item out would move the others.
     const empty: Tree = { kind: "string", text: "" };
-    return { kind: "list", items: tree.items.map((one) => translated(one, how) ?? empty) };
+    return { kind: "list", items: tree.items.map((one) => respelled(one, how) ?? empty) };
   }
   if (tree.kind === "mapping") {
     const mapping = newMapping();
     for (const [name, member] of tree.members) {
-      const value = translated(member.value, how);
+      const value = respelled(member.value, how);
       if (value) mapping.members.set(name, { value });
     }
     return mapping;
   }
   if (tree.kind === "literal") {
     const text = how.from === "toml" ? withSeconds(tree.text) : tree.text;
-    return how.from === how.to ? { kind: "literal", text } : translatedLiteral(text, how);
+    return how.from === how.to ? { kind: "literal", text } : respelledLiteral(text, how);
   }
   if (!tree.text.isWellFormed()) how.lose("has half of a character, which many parsers refuse");
   return tree;
@@ -41,7 +41,7 @@ function withSeconds(literal: string): string {
   return literal.replace(/^[^:]*:\d\d(?!:)/, "$&:00");
 }
 
-function translatedLiteral(text: string, how: Translation): Tree | undefined {
+function respelledLiteral(text: string, how: Respelling): Tree | undefined {
   const { from, to, lose } = how;
   const { kind, json } = literalOf(text, from) ?? {};
   if (kind === "null" && to === "toml") {
@@ -61,7 +61,7 @@ function translatedLiteral(text: string, how: Translation): Tree | undefined {
   return { kind: "string", text };
 }
 
-function numberIn(text: string, { to, lose }: Translation): string {
+function numberIn(text: string, { to, lose }: Respelling): string {
   if (to === "toml" && /^-?\d+$/.test(text) && BigInt.asIntN(64, BigInt(text)) !== BigInt(text)) {
     lose("has a number of over 64 bits, which parsers of TOML may refuse");
   }

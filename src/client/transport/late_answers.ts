@@ -17,7 +17,7 @@ const RESULTS: readonly KevaError["code"][] = [
   "leaseMissing",
 ];
 
-export class OverdueAttempts<T> {
+export class LateAnswers<T> {
   /** The first late answer that decides the call. Its arrival aborts the deadline of the call. */
   result: T | KevaError | undefined;
   readonly #call: Deadline;
