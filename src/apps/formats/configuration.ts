@@ -96,6 +96,12 @@ export async function readImportSource(
               'in its place; write one, or null or ""',
           );
         }
+        if (isUnquotedVersion(stored, item)) {
+          losses.add(
+            `${item.place}: ${printedKey(item.key)} is a string, and would become a number ` +
+              "without its last zero, as 1.10 becomes 1.1; put it in quotes",
+          );
+        }
         if (!prune) checkMembersKept(stored, item);
         return item;
       },
@@ -128,6 +134,11 @@ function checkBareWord(stored: TypedBytes, item: SourceItem): void {
   if (kind && kind !== "null" && kind !== "string") {
     throw mismatch(item, kind, "correct it, or put it in quotes");
   }
+}
+
+function isUnquotedVersion(stored: TypedBytes, { tree }: SourceItem): boolean {
+  return (kindOf(stored) ?? "string") === "string" && tree?.kind === "literal" &&
+    /^\d+\.\d*0$/.test(tree.text);
 }
 
 /** A mapping in one key is replaced as a whole, so a file with only some members would lose the rest. */

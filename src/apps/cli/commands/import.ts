@@ -219,7 +219,8 @@ async function importConfiguration(
   if (format === undefined) {
     if (file !== undefined) readOrFail(file, () => context.ports.disk.permissions(file));
     throw usageError(
-      `say the format of ${file ?? "the input"} with --format env, docker, json, yaml or toml`,
+      `say the format of ${file ?? "the input"} with --format env, docker, json, yaml or toml` +
+        (file === undefined ? '; give "keva export" the same' : ""),
     );
   }
   if (format === "jsonl") {

@@ -92,9 +92,7 @@ export function putCommand(context: Context) {
       const line = options.json ? JSON.stringify({ revision }) : `stored at revision ${revision}`;
       context.stdout.write(`${line}\n`);
       // `echo` adds one to a password, but a public key needs its own, so it cannot be dropped.
-      if ((argument ?? options.file ?? contentType) === undefined && isOneLine(value)) {
-        warn(context, LINE_END);
-      }
+      if (options.file === undefined && hasStrayLineEnd(value)) warn(context, LINE_END);
     });
 }
 
@@ -136,10 +134,11 @@ async function readValue(
   return value;
 }
 
-/** Whether this is text whose only line end is its last character. */
-function isOneLine(value: string | Uint8Array): boolean {
-  return typeof value !== "string" && value.indexOf(0x0a) === value.length - 1 &&
-    fromUtf8(value).ok;
+/** Whether input is a single line with its line end. After a list or an object, that does no harm. */
+function hasStrayLineEnd(value: string | Uint8Array): boolean {
+  const text = typeof value !== "string" && fromUtf8(value);
+  return text && text.ok && /^[^\n]*\n$/.test(text.value) &&
+    !/^[[{].*[\]}]\r?\n$/.test(text.value);
 }
 
 /** A word such as `json` would make the key a string, and the next typo would be stored. */

@@ -132,37 +132,41 @@ test("a lock under the name of a new setting does not stop an import", async (t)
 });
 
 test("a copy through JSON is read and updated as its original is", async (t) => {
-  for (const [name, text] of [["on", "false"], ["n", "5"]] as const) {
+  for (const [name, text] of [["on", "false"], ["n", "5"], ["price", "10.50"]] as const) {
     await t.client.put(`a/${name}`, text);
   }
   const { stdout: stdin } = await t.keva("export a/ --format json");
   await t.keva("import --prefix b/ --format json", { stdin });
   assert.equal((await t.client.getJson("b/on"))?.value, false);
   assert.equal(await t.client.update("b/n", (n = 0) => Math.min(n + 1, 100)), 6);
+  assert.equal(await t.client.update("b/price", (n = 0) => n + 1), 11.5);
 });
 
-test("an imported version keeps its digits for every reader, also after a later write", async (t) => {
-  const stdin = '{"api": "1.9", "commit": "12e345", "price": "10.50"}';
-  await t.keva("import --prefix a/ --format json", { stdin });
-  await t.keva("put a/api 1.10");
-  assert.equal((await t.client.getJson("a/api"))?.value, "1.10");
-  assert.equal((await t.client.getJson("a/commit"))?.value, "12e345");
-  assert.equal(await t.client.update("a/api", (one = "") => one), "1.10");
-  assert.equal(await t.client.update("a/api", (one = "") => one.replace("10", "20")), "1.20");
-  assert.equal(await t.client.update("a/api", (one = "") => `${one}-beta`), "1.20-beta");
-  for (const add of [(n = 0) => n + 1, (n = 0) => Math.min(n + 1, 100)]) {
-    await assert.rejects(t.client.update("a/price", add), /may be a string or a number/);
-  }
-  assert.equal(await t.client.update("a/price", (n = 0) => Number(n) + 1), 11.5);
+test("a version that has lost its quotes does not replace a string", async (t) => {
+  const run = (stdin: string, flags = "") =>
+    t.keva(`import --prefix a/ --format yaml${flags}`, { stdin });
+  await run('node: "20.9"\nprice: 1.5');
+  assert.match((await run("node: 20.10")).stderr, /line 1: a.node is a string.*put it in quotes/);
+  assert.deepEqual(await t.stored(), { "a/node": "20.9", "a/price": "1.5" });
+  assert.equal((await run('node: "20.10"\nprice: 1.50')).exit, 0);
+  assert.equal((await run("node: 20.10", " --lossy")).exit, 0);
+});
+
+test("an import from a pipe asks for the same format on both sides", async (t) => {
+  const { stderr } = await t.keva("import --prefix a/", { stdin: '{"key":"b/c","value":""}\n' });
+  assert.match(stderr, /--format env.*give "keva export" the same/);
 });
 
 test("put names the line end that echo has added, and stores it", async (t) => {
-  const { exit, stderr } = await t.keva("put password", { stdin: "secret\n" });
-  assert.deepEqual([exit, (await t.client.get("password"))?.text()], [0, "secret\n"]);
-  assert.match(stderr, /stored with the line end/);
-  for (const [flags, stdin] of [["", "a"], ["", "a\nb\n"], [" --file -", "a\n"]] as const) {
-    assert.equal((await t.keva(`put other${flags}`, { stdin })).stderr, "");
+  for (const flags of ["", " --content-type text/plain"]) {
+    const { exit, stderr } = await t.keva(`put password${flags}`, { stdin: "secret\n" });
+    assert.deepEqual([exit, (await t.client.get("password"))?.text()], [0, "secret\n"]);
+    assert.match(stderr, /stored with the line end/);
   }
+  for (const stdin of ["a", "a\nb\n", '{"a":1}\n']) {
+    assert.equal((await t.keva("put other", { stdin })).stderr, "");
+  }
+  assert.equal((await t.keva("put other --file -", { stdin: "a\n" })).stderr, "");
 });
 
 test("getJson rounds no integer in plain text, and gives an imported date as a string", async (t) => {

@@ -100,7 +100,7 @@ test("an import names the keys whose type it changes, and no unclear word change
   assert.match(await load("debug: off", " --lossy"), /holds a boolean/);
   for (const flags of [" --dry-run", ""]) {
     assert.match(
-      await load("debug: 0\ntag: 1.20\npool: 6", flags),
+      await load("debug: 0\ntag: 1.21\npool: 6", flags),
       /type: p.debug \(boolean to number\) and p.tag \(string to number\)\n/,
     );
   }
