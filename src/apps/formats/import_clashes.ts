@@ -29,7 +29,9 @@ export async function clashesOf(
   const values = new Map(
     added.filter((item) => jsonOfStored(item) !== "{}").map(({ key }) => [nameOf(key), key]),
   );
-  const variables = new Map(added.map(({ key }) => [variableName(nameOf(key)), key]));
+  const variableOf = (key: Uint8Array) => variableName(nameOf(key));
+  // Letter case is ignored, because after a move from .env to YAML, `PORT` would outlast `port`.
+  const variables = new Map(added.map(({ key }) => [variableOf(key).toUpperCase(), key]));
   const inSource = new Set([...changes, ...unchanged].map(({ key }) => nameOf(key)));
   const stored = await Array.fromAsync(client.list({ prefix, limit: KEYS_MAX })).catch((error) => {
     if (error instanceof KevaError && error.status === 403) return [];
@@ -40,14 +42,13 @@ export async function clashesOf(
     clashes.push(`${printedKey(key)} and the new ${printedKey(other)} ${what}`);
   for (const { key, lease } of stored) {
     if (inSource.has(nameOf(key)) || isLockKey(key, lease)) continue;
-    const same = variables.get(variableName(nameOf(key)));
+    const same = variables.get(variableOf(key).toUpperCase());
     // Names with other signs, such as texts to translate, are not meant as variables.
     if (same && [key, same].every((one) => /^[\w./-]+$/.test(nameOf(one)))) {
-      add(
-        key,
-        same,
-        "become one variable, which keva run refuses; delete the former, or with --prune all keys that the file lacks",
-      );
+      const what = variableOf(key) === variableOf(same)
+        ? "become one variable, which keva run refuses"
+        : "differ only in letter case, so programs would keep the old value (keva run has --uppercase)";
+      add(key, same, `${what}; delete the former, or with --prune all keys that the file lacks`);
     }
     const inner = folders.get(nameOf(key));
     const other = inner ?? foldersOf(nameOf(key)).map((one) => values.get(one)).find(Boolean);

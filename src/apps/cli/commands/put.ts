@@ -36,8 +36,8 @@ Examples:
   keva put workers/a up --lease "$(keva lease grant 30)"`;
 
 const LINE_END =
-  "the value was stored with the line end of its input; to leave that out, pipe it " +
-  "from printf %s, and if it is meant, add --file -";
+  "the value was stored with the line end of its input; to leave that out, write it " +
+  "with printf %s, and if it is meant, pipe it to --file -";
 
 export function putCommand(context: Context) {
   return clientCommand("put")
@@ -92,7 +92,7 @@ export function putCommand(context: Context) {
       const line = options.json ? JSON.stringify({ revision }) : `stored at revision ${revision}`;
       context.stdout.write(`${line}\n`);
       // `echo` adds one to a password, but a public key needs its own, so it cannot be dropped.
-      if (options.file === undefined && hasStrayLineEnd(value)) warn(context, LINE_END);
+      if (options.file !== "-" && hasStrayLineEnd(value)) warn(context, LINE_END);
     });
 }
 

@@ -152,13 +152,23 @@ test("a version that has lost its quotes does not replace a string", async (t) =
   assert.equal((await run("node: 20.10", " --lossy")).exit, 0);
 });
 
+test("a move from .env to YAML leaves no old value under a name in capitals", async (t) => {
+  await t.keva("import --prefix a/ --format env", { stdin: "PORT=1" });
+  const { stderr } = await t.keva("import --prefix a/ --format yaml", { stdin: "port: 2" });
+  assert.match(stderr, /a.PORT and the new a.port differ only in letter case/);
+  assert.deepEqual(await t.stored(), { "a/PORT": "1" });
+  await t.keva("import --prefix a/ --format yaml --prune", { stdin: "port: 2" });
+  assert.deepEqual(await t.stored(), { "a/port": "2" });
+});
+
 test("an import from a pipe asks for the same format on both sides", async (t) => {
   const { stderr } = await t.keva("import --prefix a/", { stdin: '{"key":"b/c","value":""}\n' });
   assert.match(stderr, /--format env.*give "keva export" the same/);
 });
 
 test("put names the line end that echo has added, and stores it", async (t) => {
-  for (const flags of ["", " --content-type text/plain"]) {
+  await Deno.writeTextFile(`${t.folder}/password`, "secret\n");
+  for (const flags of ["", " --content-type text/plain", " --file @/password"]) {
     const { exit, stderr } = await t.keva(`put password${flags}`, { stdin: "secret\n" });
     assert.deepEqual([exit, (await t.client.get("password"))?.text()], [0, "secret\n"]);
     assert.match(stderr, /stored with the line end/);
