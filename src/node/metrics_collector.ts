@@ -130,7 +130,9 @@ export class NodeMetricsCollector {
       this.#leaderChanges++;
     }
     const { term, last, isVoter, isSuccessor } = raft.status;
-    const reason = isSuccessor ? "the former leader has handed over" : "no leader was heard";
+    const reason = isSuccessor
+      ? "the former leader has handed over"
+      : "the election timeout has passed";
     node.ports.log.info(role === "leader" ? "leading" : "following", {
       at: `${node.self}@${term}`,
       leader: leader ?? "none",

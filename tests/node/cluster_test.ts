@@ -86,7 +86,7 @@ Deno.test("cluster: the log says why the leader has changed", async () => {
   await cluster.start(first);
   await cluster.put(first, "b", "2");
   cluster.crash(second);
-  assert.match(lastLine(await cluster.leader(), "leading"), /no leader was heard/);
+  assert.match(lastLine(await cluster.leader(), "leading"), /the election timeout has passed/);
 });
 
 Deno.test("cluster: a leader's crash loses nothing and stops writes for less than two timeouts", async () => {
