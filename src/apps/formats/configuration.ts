@@ -99,7 +99,7 @@ export async function readImportSource(
         if (isUnquotedVersion(stored, item)) {
           losses.add(
             `${item.place}: ${printedKey(item.key)} is a string, and would become a number ` +
-              "without its last zero, as 1.10 becomes 1.1; put it in quotes",
+              "that programs read without its last zero; put a version in quotes, or drop the zero",
           );
         }
         if (!prune) checkMembersKept(stored, item);
@@ -136,9 +136,10 @@ function checkBareWord(stored: TypedBytes, item: SourceItem): void {
   }
 }
 
+/** A number such as 30.0 is hardly a version, and would be the same one without its zero. */
 function isUnquotedVersion(stored: TypedBytes, { tree }: SourceItem): boolean {
   return (kindOf(stored) ?? "string") === "string" && tree?.kind === "literal" &&
-    /^\d+\.\d*0$/.test(tree.text);
+    /^\d+\.\d*[1-9]0+$/.test(tree.text);
 }
 
 /** A mapping in one key is replaced as a whole, so a file with only some members would lose the rest. */

@@ -11,6 +11,12 @@ import { foldersOf } from "./folders.ts";
 /** A prefix with more keys is not the configuration of one program, and its rest is not searched. */
 const KEYS_MAX = 10_000;
 
+const ONE_VARIABLE =
+  "become one variable, which keva run refuses; delete the former, or with --prune all keys that the file lacks";
+const OTHER_CASE =
+  "differ only in letter case, so programs would keep the old value; write the name in capitals, or " +
+  "add --prune and start the programs with keva run --uppercase";
+
 /** One sentence for each stored key that cannot be nested with a new one, or gives the same variable. */
 export async function clashesOf(
   client: KevaClient,
@@ -45,10 +51,9 @@ export async function clashesOf(
     const same = variables.get(variableOf(key).toUpperCase());
     // Names with other signs, such as texts to translate, are not meant as variables.
     if (same && [key, same].every((one) => /^[\w./-]+$/.test(nameOf(one)))) {
-      const what = variableOf(key) === variableOf(same)
-        ? "become one variable, which keva run refuses"
-        : "differ only in letter case, so programs would keep the old value (keva run has --uppercase)";
-      add(key, same, `${what}; delete the former, or with --prune all keys that the file lacks`);
+      const [old, next] = [variableOf(key), variableOf(same)];
+      if (old === next) add(key, same, ONE_VARIABLE);
+      else if (old === next.toUpperCase()) add(key, same, OTHER_CASE);
     }
     const inner = folders.get(nameOf(key));
     const other = inner ?? foldersOf(nameOf(key)).map((one) => values.get(one)).find(Boolean);

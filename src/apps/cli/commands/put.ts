@@ -92,7 +92,8 @@ export function putCommand(context: Context) {
       const line = options.json ? JSON.stringify({ revision }) : `stored at revision ${revision}`;
       context.stdout.write(`${line}\n`);
       // `echo` adds one to a password, but a public key needs its own, so it cannot be dropped.
-      if (options.file !== "-" && hasStrayLineEnd(value)) warn(context, LINE_END);
+      const isMeant = options.file === "-" || isJsonType(contentType ?? "");
+      if (!isMeant && hasStrayLineEnd(value)) warn(context, LINE_END);
     });
 }
 

@@ -146,10 +146,12 @@ test("a version that has lost its quotes does not replace a string", async (t) =
   const run = (stdin: string, flags = "") =>
     t.keva(`import --prefix a/ --format yaml${flags}`, { stdin });
   await run('node: "20.9"\nprice: 1.5');
-  assert.match((await run("node: 20.10")).stderr, /line 1: a.node is a string.*put it in quotes/);
+  assert.match((await run("node: 20.10")).stderr, /line 1: a.node is a string.*in quotes/);
   assert.deepEqual(await t.stored(), { "a/node": "20.9", "a/price": "1.5" });
   assert.equal((await run('node: "20.10"\nprice: 1.50')).exit, 0);
   assert.equal((await run("node: 20.10", " --lossy")).exit, 0);
+  await t.client.put("a/rate", "0.5");
+  assert.equal((await run("rate: 1.0")).exit, 0);
 });
 
 test("a move from .env to YAML leaves no old value under a name in capitals", async (t) => {
@@ -159,6 +161,7 @@ test("a move from .env to YAML leaves no old value under a name in capitals", as
   assert.deepEqual(await t.stored(), { "a/PORT": "1" });
   await t.keva("import --prefix a/ --format yaml --prune", { stdin: "port: 2" });
   assert.deepEqual(await t.stored(), { "a/port": "2" });
+  assert.equal((await t.keva("import --prefix a/ --format yaml", { stdin: "Port: x" })).exit, 0);
 });
 
 test("an import from a pipe asks for the same format on both sides", async (t) => {
@@ -176,7 +179,9 @@ test("put names the line end that echo has added, and stores it", async (t) => {
   for (const stdin of ["a", "a\nb\n", '{"a":1}\n']) {
     assert.equal((await t.keva("put other", { stdin })).stderr, "");
   }
-  assert.equal((await t.keva("put other --file -", { stdin: "a\n" })).stderr, "");
+  for (const flag of ["--file -", "--content-type application/json"]) {
+    assert.equal((await t.keva(`put other ${flag}`, { stdin: "1\n" })).stderr, "");
+  }
 });
 
 test("getJson rounds no integer in plain text, and gives an imported date as a string", async (t) => {
