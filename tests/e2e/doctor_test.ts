@@ -258,18 +258,12 @@ const { commit } = RELEASES[4];
 clusterTest("doctor: an upgrade that is not finished", { needs: releaseNeeds(commit) }, async (
   { cluster },
 ) => {
-  const upgrade = async (name: string) => {
-    await cluster.node(name).stop();
-    cluster.node(name).binary = cluster.binary;
-    await cluster.start();
-  };
-  // The release founds the cluster. Two new nodes could do that without the third, and then refuse it.
-  for (const node of cluster.nodes) node.binary = await releasedBinary(commit);
-  await cluster.start();
-  await upgrade("n1");
-  await upgrade("n2");
+  const n3 = cluster.node("n3");
+  await cluster.startHalfUpgraded(await releasedBinary(commit), ["n1", "n2"]);
   await finds(cluster, ["upgrade n3"]);
-  await upgrade("n3");
+  await n3.stop();
+  n3.binary = cluster.binary;
+  await cluster.start();
   await runFix(cluster, findingOf(await finds(cluster, ["upgrade"]), "upgrade"));
   await finds(cluster, []);
 });

@@ -162,8 +162,7 @@ clusterTest(
   async ({ cluster }) => {
     const n3 = cluster.node("n3");
     const release = await releasedBinary(LAST);
-    n3.binary = release;
-    await cluster.start();
+    await cluster.startHalfUpgraded(release, ["n1", "n2"]);
     await upgrade(
       cluster,
       "finish",

@@ -296,6 +296,20 @@ export class Cluster {
     await this.ready(timeoutMs);
   }
 
+  /**
+   * Founds the cluster with a release, and restarts these nodes with the new binary. Founded by a mix,
+   * it might get the new format before an old node has started, and then refuse that.
+   */
+  async startHalfUpgraded(release: string, upgraded: readonly string[]): Promise<void> {
+    for (const node of this.nodes) node.binary = release;
+    await this.start();
+    for (const node of upgraded.map((name) => this.node(name))) {
+      await node.stop();
+      node.binary = this.binary;
+      await this.start();
+    }
+  }
+
   async ready(timeoutMs?: number): Promise<void> {
     await Promise.all(this.running.map((node) => node.ready(timeoutMs)));
   }
