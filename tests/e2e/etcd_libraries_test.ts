@@ -70,7 +70,7 @@ clusterTest("gRPC for Java notices no node that is drained, restarts or is remov
   Deno.writeTextFileSync(`${cwd}/token`, "");
   await cluster.start();
   const ENDPOINTS = cluster.nodes.map(({ userPort }) => `http://127.0.0.1:${userPort}`).join();
-  const env = { ENDPOINTS, INSTANCE: "app" };
+  const env = { ENDPOINTS, INSTANCE: "app", ROUND_MS: "400" };
   const client = new RunningProcess("java", { args: GRPC_CLIENT_ARGS, cwd, env });
   const goesOn = async () => {
     for (const job of ["write", "write", "write", "watch", "registered"]) {

@@ -24,7 +24,8 @@ import javax.net.ssl.*;
  * node. Like most programs on plain gRPC, it reopens its streams but does not repeat failed writes.
  */
 public class GrpcClient {
-  static final int CALL_MS = 5_000, ROUND_MS = 1_000, TTL_SECONDS = 30;
+  static final int CALL_MS = 5_000, TTL_SECONDS = 30;
+  static final int ROUND_MS = Integer.parseInt(System.getenv().getOrDefault("ROUND_MS", "1000"));
   static final List<URI> ENDPOINTS =
       Arrays.stream(System.getenv("ENDPOINTS").split(",")).map(URI::create).toList();
   /** For each job, the policies that have done it since it was last reported. */
