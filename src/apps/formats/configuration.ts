@@ -136,7 +136,7 @@ function checkBareWord(stored: TypedBytes, item: SourceItem): void {
   }
 }
 
-/** A number such as 30.0 is hardly a version, and would be the same one without its zero. */
+/** Whether a number such as 1.10 replaces a string. 30.0 does not count, as its zero means nothing. */
 function isUnquotedVersion(stored: TypedBytes, { tree }: SourceItem): boolean {
   return (kindOf(stored) ?? "string") === "string" && tree?.kind === "literal" &&
     /^\d+\.\d*[1-9]0+$/.test(tree.text);

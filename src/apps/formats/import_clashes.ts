@@ -17,7 +17,10 @@ const OTHER_CASE =
   "differ only in letter case, so programs would keep the old value; write the name in capitals, or " +
   "add --prune and start the programs with keva run --uppercase";
 
-/** One sentence for each stored key that cannot be nested with a new one, or gives the same variable. */
+/**
+ * One sentence for each stored key that cannot be nested with a new one, or whose variable is that
+ * of a new one, as it is or in capitals.
+ */
 export async function clashesOf(
   client: KevaClient,
   { changes, unchanged }: Difference,

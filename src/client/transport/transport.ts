@@ -116,7 +116,7 @@ type Call<T> = {
   readonly receive: Receive<T>;
   readonly effects: EffectTracker;
   readonly isStream?: boolean;
-  readonly overdue?: LateAnswers<T> | undefined;
+  readonly lateAnswers?: LateAnswers<T> | undefined;
 };
 
 export class Transport {
@@ -163,9 +163,12 @@ export class Transport {
     const deadline = begin(request);
     const [key, doubts] = [request.idempotencyKey, this.#doubtfulWrites];
     const effects = new EffectTracker(request, key ? doubts.get(key) : undefined);
-    const overdue = mayOverlap(request) ? new LateAnswers<Answer>(deadline) : undefined;
+    const lateAnswers = mayOverlap(request) ? new LateAnswers<Answer>(deadline) : undefined;
     try {
-      return await this.#firstAnswer({ request, receive: wholeAnswer, effects, overdue }, deadline);
+      return await this.#firstAnswer(
+        { request, receive: wholeAnswer, effects, lateAnswers },
+        deadline,
+      );
     } catch (error) {
       // The program may send this write again after its token was replaced.
       if (key && effects.doubtful && this.#credentials.expectsRenewal) {
@@ -174,7 +177,7 @@ export class Transport {
       if (doubts.size > DOUBTFUL_WRITES_MAX) doubts.delete(doubts.keys().next().value as string);
       throw error;
     } finally {
-      overdue?.close();
+      lateAnswers?.close();
       deadline.clear();
     }
   }
@@ -185,13 +188,13 @@ export class Transport {
    */
   async open(request: Request): Promise<Omit<Answer, "body">> {
     const deadline = begin(request);
-    const overdue = new LateAnswers<Omit<Answer, "body">>(deadline, { isStream: true });
-    const call = { request, effects: new EffectTracker(request), overdue, isStream: true };
+    const lateAnswers = new LateAnswers<Omit<Answer, "body">>(deadline, { isStream: true });
+    const call = { request, effects: new EffectTracker(request), lateAnswers, isStream: true };
     let answer;
     try {
       return answer = await this.#firstAnswer({ ...call, receive: headOfAnswer }, deadline);
     } finally {
-      overdue.close(answer, request.signal);
+      lateAnswers.close(answer, request.signal);
       deadline.clear();
     }
   }
@@ -215,7 +218,7 @@ export class Transport {
     try {
       return await this.#rounds(call, deadline);
     } catch (error) {
-      const late = call.overdue?.result;
+      const late = call.lateAnswers?.result;
       if (late === undefined) throw error;
       if (late instanceof KevaError) throw call.effects.addTo(late);
       if (!call.request.isDiscovery) this.#nodes.answered(late.endpoint);
@@ -352,7 +355,7 @@ export class Transport {
     sending: Call<T> & { readonly credentials: Credentials },
     deadline: Deadline,
   ): Promise<T | KevaError> {
-    const { request, receive, credentials, overdue } = sending;
+    const { request, receive, credentials, lateAnswers } = sending;
     const isWrite = request.method !== "GET";
     const call = credentials.fetch ?? fetch;
     const url = `${urlOf(endpoint)}${targetOf(request, deadline)}`;
@@ -389,7 +392,7 @@ export class Transport {
       return await receive(endpoint, response, { attempt: deadline, signal });
     };
     try {
-      return await (overdue?.run(exchange, deadline) ?? exchange(deadline.signal));
+      return await (lateAnswers?.run(exchange, deadline) ?? exchange(deadline.signal));
     } catch (cause) {
       if (isFrameworkSignal(cause)) throw cause;
       const refusal = refusalOf(cause);

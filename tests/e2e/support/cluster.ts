@@ -297,8 +297,8 @@ export class Cluster {
   }
 
   /**
-   * Founds the cluster with a release, and restarts these nodes with the new binary. Founded by a mix,
-   * it might get the new format before an old node has started, and then refuse that.
+   * Founds the cluster with a release, and restarts these nodes with the new binary. If new nodes
+   * founded it, they might raise the format before an old node has started, and then refuse that node.
    */
   async startHalfUpgraded(release: string, upgraded: readonly string[]): Promise<void> {
     for (const node of this.nodes) node.binary = release;

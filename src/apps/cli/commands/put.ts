@@ -91,7 +91,7 @@ export function putCommand(context: Context) {
       );
       const line = options.json ? JSON.stringify({ revision }) : `stored at revision ${revision}`;
       context.stdout.write(`${line}\n`);
-      // `echo` adds one to a password, but a public key needs its own, so it cannot be dropped.
+      // The line end is not dropped: a password from `echo` should lose it, but a public key needs it.
       const isMeant = options.file === "-" || isJsonType(contentType ?? "");
       if (!isMeant && hasStrayLineEnd(value)) warn(context, LINE_END);
     });
