@@ -88,7 +88,7 @@ import { checked, undefinedOption } from "./options.ts";
 import { LiveValue } from "./helpers/live.ts";
 import { KeptKey } from "./helpers/registration.ts";
 import { Updater } from "./helpers/update.ts";
-import { bodyOf, JSON_TYPE, jsonText, readable } from "./encoding/values.ts";
+import { bodyOf, JSON_TYPE, jsonOf, jsonText, readable } from "./encoding/values.ts";
 import { runLocked } from "./helpers/with_lock.ts";
 import { randomKey } from "./transport/idempotency_key.ts";
 import { Administration } from "./administration.ts";
@@ -222,7 +222,7 @@ export class KevaClient extends Administration {
   /** Like {@link get}, with the value parsed as JSON. */
   async getJson<T = unknown>(key: Bytes, options: GetOptions = {}): Promise<JsonItem<T> | null> {
     const item = await this.get(key, options);
-    return item && { ...item, value: item.json<T>() };
+    return item && { ...item, value: jsonOf({ ...item, key: bytesOf(key) }) as T };
   }
 
   /** Stores a value as JSON. */

@@ -35,9 +35,19 @@ const KINDS: Readonly<Record<string, ValueKind>> = {
 export const TEXT_TYPE = "text/plain; charset=utf-8";
 /** A string without quotes. Readers of JSON get it as a string, even if it is "12". */
 export const STRING_TYPE = `${TEXT_TYPE}; value=string`;
+/**
+ * A string of an imported file. Readers of JSON refuse it if it is "12": its author may have meant
+ * a string, but an export also puts plain text in quotes, which they read as a number.
+ */
+export const QUOTED_TYPE = `${TEXT_TYPE}; value=quoted`;
 
-/** What writers send when they have chosen nothing. */
 const DEFAULT_TYPE = /^(text\/plain|application\/(octet-stream|x-www-form-urlencoded))?\s*(;|$)/i;
+
+/** Whether this type says no more than "text" or "bytes", as when a writer has chosen none. */
+export function isPlainType(contentType: string): boolean {
+  return contentType !== STRING_TYPE && contentType !== QUOTED_TYPE &&
+    DEFAULT_TYPE.test(contentType);
+}
 
 /** The value in JSON. Undefined if programs get it as text or bytes. */
 export function jsonOfStored({ value, contentType }: TypedBytes): string | undefined {
@@ -79,7 +89,7 @@ function formerKindOf({ value, contentType }: TypedBytes): ValueKind | undefined
 /** `former` if the value can have that type. Otherwise the default type that comes with it. */
 export function fittingType(former: string, { value, contentType }: TypedBytes): string {
   const isOfDeno = former === V8_CONTENT_TYPE || former === U64_CONTENT_TYPE;
-  if (isOfDeno || (former !== STRING_TYPE && DEFAULT_TYPE.test(former))) return contentType;
+  if (isOfDeno || isPlainType(former)) return contentType;
   return isJsonType(former) && !kindOf({ value, contentType: former }) ? contentType : former;
 }
 

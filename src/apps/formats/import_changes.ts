@@ -1,9 +1,18 @@
 /** Compares a source with the stored keys. */
 
-import { bytesEqual, latin1Text, limits, successor } from "../../base/mod.ts";
-import { isPlaceholder, kindOf, type Tree, type TypedBytes } from "../../model/mod.ts";
+import { bytesEqual, CommandError, latin1Text, limits, successor } from "../../base/mod.ts";
+import {
+  isPlaceholder,
+  keptType,
+  kindOf,
+  type StrictKind,
+  type Tree,
+  type TypedBytes,
+  typeMismatchText,
+} from "../../model/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import { failIfPartial } from "../common/mod.ts";
+import { variableValue } from "./variable_value.ts";
 
 export type SourceItem = TypedBytes & {
   readonly key: Uint8Array;
@@ -105,6 +114,29 @@ export async function compare(
     if (prune || dryRun || !(error instanceof KevaError && error.status === 403)) throw error;
   }
   return { changes: inOrder(changes), unchanged, leased };
+}
+
+/** The node's rule, applied beforehand, so that a dry run and an import in parts fail at once. */
+export function retyped(stored: TypedBytes, item: SourceItem): TypedBytes {
+  if ([stored.value, variableValue(stored)].some((one) => bytesEqual(one, item.value))) {
+    return stored;
+  }
+  const type = keptType(stored, item);
+  if (type.ok) return { value: item.value, contentType: type.value };
+  const advice = type.error === "null"
+    ? 'write "" in place of that null, in the file that has it'
+    : "correct it, or change the type with keva put --content-type";
+  throw mismatch(item, type.error, advice);
+}
+
+export function mismatch(
+  { place, key }: SourceItem,
+  kind: StrictKind,
+  advice: string,
+): CommandError {
+  return new CommandError(
+    `${place}: ${typeMismatchText(key, kind)}; ${advice}\nnothing was stored`,
+  );
 }
 
 function inOrder(changes: ReadonlyMap<string, Change>): Change[] {

@@ -39,8 +39,12 @@ export async function clashesOf(
     added.filter((item) => jsonOfStored(item) !== "{}").map(({ key }) => [nameOf(key), key]),
   );
   const variableOf = (key: Uint8Array) => variableName(nameOf(key));
-  // Letter case is ignored, because after a move from .env to YAML, `PORT` would outlast `port`.
-  const variables = new Map(added.map(({ key }) => [variableOf(key).toUpperCase(), key]));
+  // Names with other signs, such as texts to translate, are not meant as variables.
+  const isVariable = (key: Uint8Array) => /^[\w./-]+$/.test(nameOf(key));
+  const named = added.map(({ key }) => key).filter(isVariable);
+  const variables = new Map(named.map((key) => [variableOf(key), key]));
+  // After a move from .env to YAML, `PORT` would outlast `port`.
+  const capitals = new Map(named.map((key) => [variableOf(key).toUpperCase(), key]));
   const inSource = new Set([...changes, ...unchanged].map(({ key }) => nameOf(key)));
   const stored = await Array.fromAsync(client.list({ prefix, limit: KEYS_MAX })).catch((error) => {
     if (error instanceof KevaError && error.status === 403) return [];
@@ -51,12 +55,10 @@ export async function clashesOf(
     clashes.push(`${printedKey(key)} and the new ${printedKey(other)} ${what}`);
   for (const { key, lease } of stored) {
     if (inSource.has(nameOf(key)) || isLockKey(key, lease)) continue;
-    const same = variables.get(variableOf(key).toUpperCase());
-    // Names with other signs, such as texts to translate, are not meant as variables.
-    if (same && [key, same].every((one) => /^[\w./-]+$/.test(nameOf(one)))) {
-      const [old, next] = [variableOf(key), variableOf(same)];
-      if (old === next) add(key, same, ONE_VARIABLE);
-      else if (old === next.toUpperCase()) add(key, same, OTHER_CASE);
+    if (isVariable(key)) {
+      const [same, alike] = [variables, capitals].map((one) => one.get(variableOf(key)));
+      if (same) add(key, same, ONE_VARIABLE);
+      else if (alike) add(key, alike, OTHER_CASE);
     }
     const inner = folders.get(nameOf(key));
     const other = inner ?? foldersOf(nameOf(key)).map((one) => values.get(one)).find(Boolean);

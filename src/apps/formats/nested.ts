@@ -15,9 +15,9 @@ import {
   type Member,
   NAME_DEPTH_MAX,
   NameTree,
+  QUOTED_TYPE,
   type Syntax,
   syntaxOf,
-  TEXT_TYPE,
   type Tree,
   type TypedBytes,
   typedJson,
@@ -126,7 +126,7 @@ function storedValue(source: TreeFormat, tree: Tree, line: number | undefined): 
     const format = fitsJson(tree) ? json : source;
     return { value: utf8(format.inline(tree)), contentType: `application/${format.syntax}` };
   }
-  if (tree.text.isWellFormed()) return { value: utf8(tree.text), contentType: TEXT_TYPE };
+  if (tree.text.isWellFormed()) return { value: utf8(tree.text), contentType: QUOTED_TYPE };
   throw new FormatError(line, "the value has an escape that is only half of a character");
 }
 

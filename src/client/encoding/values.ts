@@ -1,7 +1,14 @@
 /** Converts between stored bytes and the values of a program. */
 
 import { fromUtf8, printedKey } from "../../base/mod.ts";
-import { isJsonType, parseTypedValue, STRING_TYPE, TEXT_TYPE, typedJson } from "../../model/mod.ts";
+import {
+  isJsonType,
+  parseTypedValue,
+  QUOTED_TYPE,
+  STRING_TYPE,
+  TEXT_TYPE,
+  typedJson,
+} from "../../model/mod.ts";
 import { invalidArgument, KevaError } from "../error.ts";
 import { bytesOf, isBinary, typeNameOf } from "./key_target.ts";
 import type { Bytes, KeyReader, ValueReader } from "../types.ts";
@@ -54,13 +61,10 @@ function textOf(item: Stored): string {
   throw invalidValue(`${valueName(item)} is not text`, "Use its bytes in value.");
 }
 
-/**
- * Reads JSON whatever its content type is, and what an import has stored in YAML or TOML. Imported
- * strings are parsed too, because an export writes a counter in plain text as a string, and its copy
- * has to go on counting.
- */
+/** Reads JSON whatever its content type is, and what an import has stored in YAML or TOML. */
 export function jsonOf(item: Stored): unknown {
   if (item.contentType === STRING_TYPE) return textOf(item);
+  checkNotQuoted(item, "Read it with text()");
   const text = textOf(item).replace(/^\ufeff/, "");
   try {
     const { contentType = "" } = item;
@@ -69,6 +73,16 @@ export function jsonOf(item: Stored): unknown {
   } catch (cause) {
     throw notJson(`${valueName(item)} is not JSON`, "Read it with text().", cause);
   }
+}
+
+/** Throws for an imported string that parsing would turn into a number, a boolean or null. */
+export function checkNotQuoted(item: Stored, advice: string): void {
+  if (item.contentType !== QUOTED_TYPE) return;
+  if (!/^[^[{"]/.test(typedJson(textOf(item), JSON_TYPE) ?? "")) return;
+  throw notJson(
+    `${valueName(item)} was imported as a string, and JSON would read it as another type`,
+    `${advice}, or if it is no string, import it without quotes.`,
+  );
 }
 
 /** What the content type says: parsed JSON, text, or else bytes. */

@@ -4,6 +4,7 @@ import { printedKey, utf8 } from "../../base/mod.ts";
 import { isJsonType, isRoundedInteger, kindOf, STRING_TYPE, typedJson } from "../../model/mod.ts";
 import type { Bytes, Item } from "../types.ts";
 import {
+  checkNotQuoted,
   invalidValue,
   JSON_TYPE,
   jsonOf,
@@ -38,6 +39,7 @@ export async function updatedValue<T>(
 
 /** Text is parsed if it is JSON, because a counter that `keva put` has set to 5 must not become 51. */
 function decode(item: Stored): Decoded {
+  checkNotQuoted(item, "Use get and put with ifRevision");
   const [text, setting] = [readable(item).text(), settingOf(item)];
   const isText = setting === text;
   // A date reaches programs as its text, although it has a type.

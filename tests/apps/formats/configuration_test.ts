@@ -7,7 +7,7 @@ import { utf8 } from "../../../src/base/mod.ts";
 import { configurationText, readImportSource } from "../../../src/apps/formats/configuration.ts";
 import type { Entry } from "../../../src/apps/formats/entry.ts";
 import { formatOfFile } from "../../../src/apps/formats/format_names.ts";
-import { TEXT_TYPE } from "../../../src/model/mod.ts";
+import { QUOTED_TYPE, TEXT_TYPE } from "../../../src/model/mod.ts";
 import { Losses } from "../../../src/apps/formats/losses.ts";
 import { need, testWith } from "../../support/needs.ts";
 import { fc } from "../../support/property.ts";
@@ -46,9 +46,9 @@ function valuesOf(entries: readonly Entry[]): Record<string, string> {
   return Object.fromEntries(entries.map(({ name, value }) => [name, decoded(value)]));
 }
 
-function textEntries(values: ReadonlyMap<string, string>): Entry[] {
+function textEntries(values: ReadonlyMap<string, string>, contentType = TEXT_TYPE): Entry[] {
   return [...values.keys()].sort()
-    .map((name) => ({ name, value: utf8(values.get(name) ?? ""), contentType: TEXT_TYPE }));
+    .map((name) => ({ name, value: utf8(values.get(name) ?? ""), contentType }));
 }
 
 const PIECES = [..."\"'`\\$#=:-,[]{}&*!|>%@? \t\n\r\x7f\x85\u2028\ufeffnaé0."];
@@ -67,7 +67,7 @@ Deno.test("any keys and text values survive an export and an import as JSON, YAM
     fc.constantFrom(...TREE_FORMATS),
     values,
     async (format, map) => {
-      const entries = textEntries(map);
+      const entries = textEntries(map, QUOTED_TYPE);
       const file = written(format, entries, () => fc.pre(false));
       assert.deepEqual((await read(format, file)).entries, entries);
     },

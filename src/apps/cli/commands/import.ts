@@ -34,9 +34,11 @@ import {
   loadConfiguration,
   Losses,
   needsParts,
+  readCopiedPrefix,
   readJsonValues,
   readLines,
   resolvePath,
+  retyped,
   type SourceItem,
   store,
 } from "../../formats/mod.ts";
@@ -93,6 +95,9 @@ slashes, a list is one value, and values keep their spelling. The whole file is 
 only what differs is written. A file is stored at one revision; with more than ${limits.importSettingsMax} settings or
 ${FILE_SIZE_MAX} it needs --in-parts. What parsers read differently is refused, unless you add --lossy.
 
+With --from in place of FILE, the keys under that prefix are copied in the same way, with their
+types and without locks.
+
 Without --prefix, FILE has items as "keva export" writes them: objects with key or key64, value or
 value64 (base64), contentType and expiresMs. The output of "keva list --values --json", "etcdctl get
 --prefix '' -w json" and "consul kv export" is accepted too. Items are stored one by one, over existing
@@ -107,7 +112,7 @@ undoes the stored changes goes to standard error, if you may read their keys.
 Examples:
   keva import .env --prefix shop/
   keva import config.yaml --prefix shop/ --prune --dry-run
-  keva export shop/ --format json | keva import --format json --prefix staging/shop/
+  keva import --from shop/ --prefix staging/shop/
   keva export --endpoints old:3801 | keva import --endpoints new:3801`;
 
 const PARALLEL = 32;
@@ -118,6 +123,7 @@ type ImportOptions = ConnectOptions & ReachFlags & {
   /** Undefined: standard input. */
   readonly file: string | undefined;
   readonly prefix?: string | undefined;
+  readonly from?: string | undefined;
   readonly format?: Format | undefined;
   readonly dryRun?: true | undefined;
   readonly values?: true | undefined;
@@ -140,6 +146,10 @@ export function importCommand(context: Context) {
       mayBeEmpty(
         new Option("--prefix <prefix>", "store configuration under this prefix, such as shop/"),
       ),
+    )
+    .addOption(
+      new Option("--from <prefix>", "copy the keys under this prefix, in place of FILE")
+        .conflicts(["file", "format", "document", "numberedLists", "hidden", "encoding"]),
     )
     .addOption(formatOption("the format of FILE, if its name does not show it"))
     .option(
@@ -182,7 +192,14 @@ export function importCommand(context: Context) {
       }
       const path = argument ?? flags.file;
       const options = { ...flags, file: path === "-" ? undefined : path };
-      const { prefix, format = "jsonl", prune } = options;
+      const { prefix, from, format = "jsonl", prune } = options;
+      if (from !== undefined) {
+        if (path !== undefined) throw usageError("give a file or --from, not both");
+        if (prefix === undefined) {
+          throw usageError("say where the copy goes, as with --prefix staging/");
+        }
+        return await importCopy(context, { ...options, from, prefix });
+      }
       if (prefix !== undefined) return await importConfiguration(context, prefix, options);
       if (prune || options.document || options.numberedLists || format !== "jsonl") {
         throw usageError(
@@ -225,17 +242,14 @@ async function importConfiguration(
   }
   if (format === "jsonl") {
     throw usageError(
-      'items have whole keys; leave out --prefix, or move keys with "keva export --format json"',
+      "items have whole keys; leave out --prefix, or copy keys with --from PREFIX",
     );
   }
   if (document !== undefined && format !== "yaml") {
     throw usageError("only YAML has several documents; leave out --document");
   }
   checkNumberedLists(format, options);
-  const given = parsePrefix(prefixText, {});
-  const prefix = options.rawPrefix ? given : asFolder(given);
-  if (options.prune) checkPrefixReach(prefix, options);
-  else checkPrefixGiven(prefix, options);
+  const prefix = targetOf(prefixText, options);
   const { readImportSource } = await loadConfiguration();
   const [losses, inParts] = [new Losses(), format === "dir" || options.inParts];
   const missing = "there is nothing to import; name a file, or send it through a pipe";
@@ -258,6 +272,29 @@ async function importConfiguration(
   }
   const cluster = await connectAndName(context, options);
   await importChanges(context, source, { ...options, ...cluster, inParts, losses, under: prefix });
+}
+
+async function importCopy(
+  context: Context,
+  options: ImportOptions & { readonly from: string; readonly prefix: string },
+): Promise<void> {
+  const [from, prefix] = [prefixOf(options.from, options), targetOf(options.prefix, options)];
+  const [cluster, losses] = [await connectAndName(context, options), new Losses()];
+  const source = await readCopiedPrefix(cluster.client, { ...options, from, prefix, losses });
+  if (source.items.length === 0) throw new CommandError(`no key begins with ${printedKey(from)}`);
+  await importChanges(context, source, { ...options, ...cluster, losses, under: prefix });
+}
+
+function prefixOf(text: string, { rawPrefix }: ReachFlags): Uint8Array {
+  const given = parsePrefix(text, {});
+  return rawPrefix ? given : asFolder(given);
+}
+
+function targetOf(text: string, options: ImportOptions): Uint8Array {
+  const prefix = prefixOf(text, options);
+  if (options.prune) checkPrefixReach(prefix, options);
+  else checkPrefixGiven(prefix, options);
+  return prefix;
 }
 
 /** An empty file is what a failed command leaves behind, so its import must not succeed. */
@@ -475,7 +512,6 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
   if (dryRun) {
     const stored = await withoutEndedLeases(client, items);
     warnOfEndedLeases(context, items.length - stored.length);
-    const { retyped } = await loadConfiguration();
     const source: ImportSource = {
       items: stored,
       replacementOf: (former, item) => item.isUntyped ? retyped(former, item) : item,

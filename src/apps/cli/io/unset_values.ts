@@ -34,7 +34,7 @@ export function checkFlagValues(command: CommandUnknownOpts): void {
 }
 
 /** These say what a command works on. With other flags, the last one wins, as a script may expect. */
-const SINGLE_FLAGS = ["--prefix", "--file", "--profile"];
+const SINGLE_FLAGS = ["--prefix", "--from", "--file", "--profile"];
 
 /** Makes a second value of such a flag an error, unless the flag collects its values. */
 export function refuseSecondValues({ options }: CommandUnknownOpts): void {

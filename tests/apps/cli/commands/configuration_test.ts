@@ -131,15 +131,27 @@ test("a lock under the name of a new setting does not stop an import", async (t)
   });
 });
 
-test("a copy through JSON is read and updated as its original is", async (t) => {
-  for (const [name, text] of [["on", "false"], ["n", "5"], ["price", "10.50"]] as const) {
-    await t.client.put(`a/${name}`, text);
+test("an imported string is never read as a number or a boolean, also after a write", async (t) => {
+  const stdin = JSON.stringify({ version: "v1", beta: "false", page: '{"a": 1}', name: "a" });
+  await t.keva("import --prefix a/ --format json", { stdin });
+  await t.keva("put a/version 1.10");
+  const before = await t.stored();
+  for (const key of ["a/version", "a/beta"]) {
+    await assert.rejects(t.client.getJson(key), new RegExp(`${key} was imported as a string`));
+    await assert.rejects(t.client.update(key, (old) => !old), { code: "notJson" });
   }
-  const { stdout: stdin } = await t.keva("export a/ --format json");
-  await t.keva("import --prefix b/ --format json", { stdin });
-  assert.equal((await t.client.getJson("b/on"))?.value, false);
-  assert.equal(await t.client.update("b/n", (n = 0) => Math.min(n + 1, 100)), 6);
-  assert.equal(await t.client.update("b/price", (n = 0) => n + 1), 11.5);
+  assert.deepEqual(await t.stored(), before);
+  assert.deepEqual((await t.client.getJson("a/page"))?.value, { a: 1 });
+  assert.equal(await t.client.update("a/name", (name) => `${name}b`), "ab");
+  await t.keva("import --prefix a/ --format yaml", { stdin: "beta: false" });
+  assert.equal((await t.client.getJson("a/beta"))?.value, false);
+});
+
+test("a counter in plain text counts on after its export was edited and imported", async (t) => {
+  await t.client.put("a/n", "5");
+  const stdin = (await t.keva("export a/ --format json")).stdout.replace("5", "6");
+  await t.keva("import --prefix a/ --format json", { stdin });
+  assert.equal(await t.client.update("a/n", (n = 0) => n + 1), 7);
 });
 
 test("a version that has lost its quotes does not replace a string", async (t) => {
@@ -162,6 +174,13 @@ test("a move from .env to YAML leaves no old value under a name in capitals", as
   await t.keva("import --prefix a/ --format yaml --prune", { stdin: "port: 2" });
   assert.deepEqual(await t.stored(), { "a/port": "2" });
   assert.equal((await t.keva("import --prefix a/ --format yaml", { stdin: "Port: x" })).exit, 0);
+});
+
+test("a clash is found also if the file has another name with the same capitals", async (t) => {
+  await t.client.put("a/db-pool", "1");
+  const stdin = "db: {pool: 2}\ndb_pool: 3";
+  const { stderr } = await t.keva("import --prefix a/ --format yaml", { stdin });
+  assert.match(stderr, /a.db-pool and the new a.db.pool become one variable/);
 });
 
 test("an import from a pipe asks for the same format on both sides", async (t) => {

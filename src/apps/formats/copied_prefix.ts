@@ -1,0 +1,55 @@
+/** The keys under another prefix as the source of an import, with their exact values and types. */
+
+import { bytesText, CommandError, concat, limits, printedKey, usageError } from "../../base/mod.ts";
+import { isLockKey, isPlainType } from "../../model/mod.ts";
+import type { KevaClient } from "../../client/mod.ts";
+import { failIfPartial } from "../common/mod.ts";
+import { type ImportSource, retyped, type SourceItem } from "./import_changes.ts";
+import { wrongKeyLength } from "./item_line.ts";
+import type { Losses } from "./losses.ts";
+
+type CopyOptions = {
+  readonly from: Uint8Array;
+  readonly prefix: Uint8Array;
+  readonly losses: Losses;
+  readonly prune?: true | undefined;
+};
+
+/** Reads all keys but locks at one revision. Throws {@link CommandError}. */
+export async function readCopiedPrefix(
+  client: KevaClient,
+  { from, prefix, losses, prune }: CopyOptions,
+): Promise<ImportSource> {
+  // A second copy would contain the first, and pruning would delete the source.
+  if (from.every((byte, at) => at >= prefix.length || byte === prefix[at])) {
+    throw usageError(
+      `${printedKey(from)} and ${
+        printedKey(prefix)
+      } share keys; copy to a prefix outside of the source`,
+    );
+  }
+  const items: SourceItem[] = [];
+  let bytes = 0;
+  const listed = client.list({ prefix: from, values: true, onPartial: failIfPartial(from) });
+  for await (const { key: source, value, contentType, lease, expiresMs } of listed) {
+    if (value === undefined || isLockKey(source, lease)) continue;
+    const [key, place] = [concat([prefix, source.subarray(from.length)]), printedKey(source)];
+    if (key.length > limits.keyBytesMax) {
+      throw new CommandError(`the copy of ${place}: ${wrongKeyLength(key.length)}`);
+    }
+    if ((lease ?? expiresMs) !== undefined) {
+      losses.add(`${place} expires or has a lease, and its copy would be permanent`);
+    }
+    items.push({ key, value, contentType, place, isUntyped: isPlainType(contentType) });
+    bytes += key.length + value.length;
+    if (bytes > limits.configurationBytesMax) {
+      const most = bytesText(limits.configurationBytesMax);
+      throw new CommandError(`there is more than ${most}; copy a longer prefix`);
+    }
+  }
+  return {
+    items,
+    replacementOf: (stored, item) => item.isUntyped ? retyped(stored, item) : item,
+    ...prune && { prunes: () => true },
+  };
+}

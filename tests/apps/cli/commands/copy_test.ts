@@ -1,0 +1,69 @@
+/** `keva import --from` copies a prefix. */
+
+import assert from "node:assert/strict";
+import { type Setting, test } from "./settings_site.ts";
+
+function itemsOf({ client }: Setting, prefix: string) {
+  return Array.fromAsync(
+    client.list({ prefix, values: true }),
+    ({ key, value, contentType }) => [key.slice(prefix.length), value, contentType],
+  );
+}
+
+test("a copy has the values and types of its source, at one revision", async (t) => {
+  await t.keva("import --prefix a --format yaml", { stdin: 'v: "1.10"\nn: 0x1F\nl: [1]\nnone:' });
+  await t.client.put("a/on", "false");
+  await t.client.put("a/logo", Uint8Array.of(0xff, 0), { contentType: "image/png" });
+  await t.client.putJson("a/object", { x: 1 });
+  await t.http("/v1/storage/key/a/bytes", { method: "PUT", body: Uint8Array.of(1) });
+  await t.client.put("ab/other", "no");
+  assert.match((await t.keva("import --from a --prefix b")).stdout, /^b.: 8 added/);
+  assert.deepEqual(await itemsOf(t, "b/"), await itemsOf(t, "a/"));
+  const revisions = await Array.fromAsync(t.client.list("b/"), ({ revision }) => revision);
+  assert.equal(new Set(revisions).size, 1);
+  assert.equal((await t.client.getJson("b/on"))?.value, false);
+  assert.match((await t.keva("import --from a --prefix b")).stdout, /8 unchanged/);
+});
+
+test("a copy can be previewed, and deletes only with --prune", async (t) => {
+  for (const key of ["a/x", "b/y"]) await t.client.put(key, "1");
+  const copy = (flags: string) => t.keva(`import --from a/ --prefix b/${flags}`);
+  assert.match((await copy(" --prune --dry-run")).stdout, /1 added, 0 changed, 1 deleted/);
+  await copy("");
+  assert.deepEqual(Object.keys(await t.stored()), ["a/x", "b/x", "b/y"]);
+  await copy(" --prune");
+  assert.deepEqual(Object.keys(await t.stored()), ["a/x", "b/x"]);
+});
+
+test("copied plain text keeps the type of the key that it replaces, or is refused", async (t) => {
+  await t.client.putJson("b/debug", true);
+  await t.client.put("a/debug", "flase");
+  assert.match((await t.keva("import --from a --prefix b")).stderr, /b.debug holds a boolean/);
+  await t.client.put("a/debug", "false");
+  await t.keva("import --from a --prefix b");
+  await using live = await t.client.live("b/");
+  assert.deepEqual(live.value, { debug: false });
+});
+
+test("a copy leaves out locks, and makes nothing permanent", async (t) => {
+  await t.client.put("a/x", "1");
+  await t.client.withLock("a/job", () => t.keva("import --from a --prefix b"));
+  await t.client.put("a/session", "1", { ttlMs: 3_600_000 });
+  assert.match((await t.keva("import --from a --prefix b")).stderr, /a.session expires/);
+  assert.deepEqual(Object.keys(await t.stored()), ["a/session", "a/x", "b/x"]);
+});
+
+test("a copy needs keys, and a place outside of them", async (t) => {
+  await t.client.put("a/b/x", "1");
+  const refusals = {
+    "--from a --prefix a/c": /share keys/,
+    "--from a/b --prefix a --prune": /share keys/,
+    "--from typo --prefix a --prune": /no key begins with typo\//,
+    "--from a": /say where the copy goes/,
+    "file.yaml --from a --prefix c": /not both/,
+  };
+  for (const [flags, message] of Object.entries(refusals)) {
+    assert.match((await t.keva(`import ${flags}`)).stderr, message);
+  }
+  assert.deepEqual(await t.stored(), { "a/b/x": "1" });
+});
