@@ -1,6 +1,7 @@
 /** Reads and writes configuration in any format. Commands load this, and so the parsers, on demand. */
 
 import {
+  bytesEqual,
   bytesText,
   CommandError,
   concat,
@@ -10,19 +11,31 @@ import {
   usageError,
   utf8,
 } from "../../base/mod.ts";
-import { isPlainType, kindOf, QUOTED_TYPE, TEXT_TYPE, type TypedBytes } from "../../model/mod.ts";
+import {
+  isPlainType,
+  jsonOfStored,
+  keptType,
+  kindOf,
+  parseTypedValue,
+  QUOTED_TYPE,
+  type StrictKind,
+  TEXT_TYPE,
+  type TypedBytes,
+  typeMismatchText,
+} from "../../model/mod.ts";
 import { isHidden, readDirectory } from "./directory.ts";
 import { readDocker, writeDocker } from "./docker.ts";
 import { type Entry, type LoseInLine, nameUnder, type WriteOptions } from "./entry.ts";
 import { readEnv, writeEnv } from "./env.ts";
 import type { ConfigurationFormat } from "./format_names.ts";
-import { type ImportSource, mismatch, retyped, type SourceItem } from "./import_changes.ts";
+import type { ImportSource, SourceItem } from "./import_changes.ts";
 import { foldersOf } from "./folders.ts";
 import { needsParts } from "./import_store.ts";
 import { wrongKeyLength } from "./item_line.ts";
 import type { Losses } from "./losses.ts";
 import { exportsAlike, readNested, TREE_FORMATS, writeNested } from "./nested.ts";
 import { type FileOptions, FormatError, type TreeFormat } from "./tree.ts";
+import { variableValue } from "./variable_value.ts";
 import type { App } from "../common/mod.ts";
 import { droppedMember, hasAllOf, omitsValueOf } from "./whole_mappings.ts";
 
@@ -77,6 +90,9 @@ export async function readImportSource(
       items: entries.map(itemOf),
       replacementOf(stored, item) {
         if (!treeFormat) return retyped(stored, item);
+        if (item.contentType === QUOTED_TYPE && isPlainType(stored.contentType)) {
+          return overPlainText(stored, item);
+        }
         if (exportsAlike(treeFormat, nameOf(item.key), [stored, item])) return stored;
         checkBareWord(stored, item);
         if (!prune && hasAllOf(stored, item)) return stored;
@@ -95,9 +111,7 @@ export async function readImportSource(
           );
         }
         if (!prune) checkMembersKept(stored, item);
-        // Programs may read this key as a number or a flag, which an export has put in quotes.
-        const staysPlain = item.contentType === QUOTED_TYPE && isPlainType(stored.contentType);
-        return staysPlain ? { ...item, contentType: TEXT_TYPE } : item;
+        return item;
       },
       ...prune
         ? { prunes: (key) => format !== "dir" || hidden || !isHidden(nameOf(key)) }
@@ -107,6 +121,30 @@ export async function readImportSource(
     if (!(error instanceof FormatError)) throw error;
     throw new CommandError(`${placeOf(error.line)}: ${error.message}`);
   }
+}
+
+/** The node's rule, applied beforehand, so that a dry run and an import in parts fail at once. */
+export function retyped(stored: TypedBytes, item: SourceItem): TypedBytes {
+  if ([stored.value, variableValue(stored)].some((one) => bytesEqual(one, item.value))) {
+    return stored;
+  }
+  const type = keptType(stored, item);
+  if (type.ok) return { value: item.value, contentType: type.value };
+  const advice = type.error === "null"
+    ? 'write "" in place of that null, in the file that has it'
+    : "correct it, or change the type with keva put --content-type";
+  throw mismatch(item, type.error, advice);
+}
+
+/**
+ * Programs may parse plain text as a counter or a flag, and an edited export has it in quotes. So it
+ * stays plain, unless parsing would change the digits of the new string.
+ */
+function overPlainText(stored: TypedBytes, item: TypedBytes): TypedBytes {
+  const asJson = { value: item.value, contentType: "application/json" };
+  const digits = kindOf(asJson) === "number" && jsonOfStored(asJson);
+  if (digits && String(parseTypedValue(digits, asJson.contentType)) !== digits) return item;
+  return bytesEqual(stored.value, item.value) ? stored : { ...item, contentType: TEXT_TYPE };
 }
 
 /** In YAML, a mistyped `flase` is a string, so only quotes name that type. */
@@ -131,6 +169,12 @@ function checkMembersKept(stored: TypedBytes, item: SourceItem): void {
     `${item.place}: ${printedKey(item.key)} is one value, and would lose ${
       JSON.stringify(member)
     }; give all of its members, or delete that key first\nnothing was stored`,
+  );
+}
+
+function mismatch({ place, key }: SourceItem, kind: StrictKind, advice: string): CommandError {
+  return new CommandError(
+    `${place}: ${typeMismatchText(key, kind)}; ${advice}\nnothing was stored`,
   );
 }
 

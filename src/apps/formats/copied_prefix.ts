@@ -1,10 +1,10 @@
 /** The keys under another prefix as the source of an import, with their exact values and types. */
 
 import { bytesText, CommandError, concat, limits, printedKey, usageError } from "../../base/mod.ts";
-import { isLockKey, isPlainType } from "../../model/mod.ts";
+import { isLockKey } from "../../model/mod.ts";
 import type { KevaClient } from "../../client/mod.ts";
 import { failIfPartial } from "../common/mod.ts";
-import { type ImportSource, retyped, type SourceItem } from "./import_changes.ts";
+import { type ImportSource, kindChangeOf, type SourceItem } from "./import_changes.ts";
 import { wrongKeyLength } from "./item_line.ts";
 import type { Losses } from "./losses.ts";
 
@@ -25,7 +25,7 @@ export async function readCopiedPrefix(
     throw usageError(
       `${printedKey(from)} and ${
         printedKey(prefix)
-      } share keys; copy to a prefix outside of the source`,
+      } share keys; choose prefixes of which neither begins with the other`,
     );
   }
   const items: SourceItem[] = [];
@@ -40,7 +40,7 @@ export async function readCopiedPrefix(
     if ((lease ?? expiresMs) !== undefined) {
       losses.add(`${place} expires or has a lease, and its copy would be permanent`);
     }
-    items.push({ key, value, contentType, place, isUntyped: isPlainType(contentType) });
+    items.push({ key, value, contentType, place, isUntyped: false });
     bytes += key.length + value.length;
     if (bytes > limits.configurationBytesMax) {
       const most = bytesText(limits.configurationBytesMax);
@@ -49,7 +49,12 @@ export async function readCopiedPrefix(
   }
   return {
     items,
-    replacementOf: (stored, item) => item.isUntyped ? retyped(stored, item) : item,
+    replacementOf(stored, item) {
+      // No file shows that the source has false as a string, or null in place of a password.
+      const change = kindChangeOf(stored, item);
+      if (change) losses.add(`${item.place}: ${printedKey(item.key)} would change from ${change}`);
+      return item;
+    },
     ...prune && { prunes: () => true },
   };
 }

@@ -1,18 +1,9 @@
 /** Compares a source with the stored keys. */
 
-import { bytesEqual, CommandError, latin1Text, limits, successor } from "../../base/mod.ts";
-import {
-  isPlaceholder,
-  keptType,
-  kindOf,
-  type StrictKind,
-  type Tree,
-  type TypedBytes,
-  typeMismatchText,
-} from "../../model/mod.ts";
+import { bytesEqual, latin1Text, limits, successor } from "../../base/mod.ts";
+import { isPlaceholder, kindOf, type Tree, type TypedBytes } from "../../model/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import { failIfPartial } from "../common/mod.ts";
-import { variableValue } from "./variable_value.ts";
 
 export type SourceItem = TypedBytes & {
   readonly key: Uint8Array;
@@ -116,34 +107,11 @@ export async function compare(
   return { changes: inOrder(changes), unchanged, leased };
 }
 
-/** The node's rule, applied beforehand, so that a dry run and an import in parts fail at once. */
-export function retyped(stored: TypedBytes, item: SourceItem): TypedBytes {
-  if ([stored.value, variableValue(stored)].some((one) => bytesEqual(one, item.value))) {
-    return stored;
-  }
-  const type = keptType(stored, item);
-  if (type.ok) return { value: item.value, contentType: type.value };
-  const advice = type.error === "null"
-    ? 'write "" in place of that null, in the file that has it'
-    : "correct it, or change the type with keva put --content-type";
-  throw mismatch(item, type.error, advice);
-}
-
-export function mismatch(
-  { place, key }: SourceItem,
-  kind: StrictKind,
-  advice: string,
-): CommandError {
-  return new CommandError(
-    `${place}: ${typeMismatchText(key, kind)}; ${advice}\nnothing was stored`,
-  );
-}
-
 function inOrder(changes: ReadonlyMap<string, Change>): Change[] {
   return [...changes.keys()].sort().map((name) => changes.get(name) as Change);
 }
 
-function kindChangeOf(stored: TypedBytes, next: TypedBytes): string | undefined {
+export function kindChangeOf(stored: TypedBytes, next: TypedBytes): string | undefined {
   const [from, to] = [stored, next].map((one) => kindOf(one) ?? "string");
   return from === to || from === "null" ? undefined : `${from} to ${to}`;
 }

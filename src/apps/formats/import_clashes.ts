@@ -12,7 +12,7 @@ import { foldersOf } from "./folders.ts";
 const KEYS_MAX = 10_000;
 
 const ONE_VARIABLE =
-  "become one variable, which keva run refuses; delete the former, or with --prune all keys that the file lacks";
+  "become one variable, which keva run refuses; delete the former, or with --prune all keys that the import lacks";
 const OTHER_CASE =
   "differ only in letter case, so programs would keep the old value; write the name in capitals, or " +
   "add --prune and start the programs with keva run --uppercase";

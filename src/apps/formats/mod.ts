@@ -11,13 +11,7 @@ export { dotnetId, dotnetVariables } from "./dotnet.ts";
 export { nameUnder } from "./entry.ts";
 export { ImportItemParser, ITEM_ENCODINGS, type ItemEncoding } from "./foreign_items.ts";
 export { type Format, formatNamed, formatOfFile, FORMATS } from "./format_names.ts";
-export {
-  type Change,
-  compare,
-  type ImportSource,
-  retyped,
-  type SourceItem,
-} from "./import_changes.ts";
+export { type Change, compare, type ImportSource, type SourceItem } from "./import_changes.ts";
 export { clashesOf } from "./import_clashes.ts";
 export { checkFitsOneRevision, exceededQuota, needsParts, store } from "./import_store.ts";
 export { ItemImporter } from "./item_importer.ts";

@@ -80,7 +80,7 @@ export function checkNotQuoted(item: Stored, advice: string): void {
   if (item.contentType !== QUOTED_TYPE) return;
   if (!/^[^[{"]/.test(typedJson(textOf(item), JSON_TYPE) ?? "")) return;
   throw notJson(
-    `${valueName(item)} was imported as a string, and JSON would read it as another type`,
+    `${valueName(item)} is a string since an import, and parsing would change its type`,
     `${advice}, or if it is no string, import it without quotes.`,
   );
 }

@@ -38,7 +38,6 @@ import {
   readJsonValues,
   readLines,
   resolvePath,
-  retyped,
   type SourceItem,
   store,
 } from "../../formats/mod.ts";
@@ -95,8 +94,8 @@ slashes, a list is one value, and values keep their spelling. The whole file is 
 only what differs is written. A file is stored at one revision; with more than ${limits.importSettingsMax} settings or
 ${FILE_SIZE_MAX} it needs --in-parts. What parsers read differently is refused, unless you add --lossy.
 
-With --from in place of FILE, the keys under that prefix are copied in the same way, with their
-types and without locks.
+With --from in place of FILE, the keys under that prefix are copied with their types, except for
+locks. To change the type of a stored key, or to copy one that expires, add --lossy.
 
 Without --prefix, FILE has items as "keva export" writes them: objects with key or key64, value or
 value64 (base64), contentType and expiresMs. The output of "keva list --values --json", "etcdctl get
@@ -196,7 +195,7 @@ export function importCommand(context: Context) {
       if (from !== undefined) {
         if (path !== undefined) throw usageError("give a file or --from, not both");
         if (prefix === undefined) {
-          throw usageError("say where the copy goes, as with --prefix staging/");
+          throw usageError("say where the copy goes, with --prefix PREFIX");
         }
         return await importCopy(context, { ...options, from, prefix });
       }
@@ -512,6 +511,7 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
   if (dryRun) {
     const stored = await withoutEndedLeases(client, items);
     warnOfEndedLeases(context, items.length - stored.length);
+    const { retyped } = await loadConfiguration();
     const source: ImportSource = {
       items: stored,
       replacementOf: (former, item) => item.isUntyped ? retyped(former, item) : item,

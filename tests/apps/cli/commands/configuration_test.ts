@@ -137,7 +137,7 @@ test("an imported string is never read as a number or a boolean, also after a wr
   await t.keva("put a/version 1.10");
   const before = await t.stored();
   for (const key of ["a/version", "a/beta"]) {
-    await assert.rejects(t.client.getJson(key), new RegExp(`${key} was imported as a string`));
+    await assert.rejects(t.client.getJson(key), new RegExp(`${key} is a string since an import`));
     await assert.rejects(t.client.update(key, (old) => !old), { code: "notJson" });
   }
   assert.deepEqual(await t.stored(), before);
@@ -145,6 +145,14 @@ test("an imported string is never read as a number or a boolean, also after a wr
   assert.equal(await t.client.update("a/name", (name) => `${name}b`), "ab");
   await t.keva("import --prefix a/ --format yaml", { stdin: "beta: false" });
   assert.equal((await t.client.getJson("a/beta"))?.value, false);
+});
+
+test("an imported version keeps its digits in a key that .env has made", async (t) => {
+  await t.keva("import --prefix a/ --format env", { stdin: "NEW=1.9\nSAME=1.10" });
+  await t.keva("import --prefix a/ --format yaml", { stdin: 'NEW: "1.10"\nSAME: "1.10"' });
+  for (const key of ["a/NEW", "a/SAME"]) {
+    await assert.rejects(t.client.getJson(key), { code: "notJson" });
+  }
 });
 
 test("a counter in plain text counts on after its export was edited and imported", async (t) => {

@@ -35,14 +35,25 @@ test("a copy can be previewed, and deletes only with --prune", async (t) => {
   assert.deepEqual(Object.keys(await t.stored()), ["a/x", "b/x"]);
 });
 
-test("copied plain text keeps the type of the key that it replaces, or is refused", async (t) => {
-  await t.client.putJson("b/debug", true);
-  await t.client.put("a/debug", "flase");
-  assert.match((await t.keva("import --from a --prefix b")).stderr, /b.debug holds a boolean/);
+test("a copy changes the kind of a stored value only with --lossy", async (t) => {
+  const load = (prefix: string, stdin: string) =>
+    t.keva(`import --prefix ${prefix} --format yaml`, { stdin });
+  await load("a", "pw:\nempty: x");
   await t.client.put("a/debug", "false");
+  await load("b", "pw: secret\ndebug: false\nempty:");
+  const before = await t.stored();
+  const { stderr } = await t.keva("import --from a --prefix b");
+  assert.match(stderr, /b.debug would change from boolean to string\n.*string to null\n.*--lossy/);
+  assert.deepEqual(await t.stored(), before);
+  await t.keva("import --from a --prefix b --lossy");
+  assert.deepEqual(await itemsOf(t, "b/"), await itemsOf(t, "a/"));
+});
+
+test("a copy repairs one that went through JSON", async (t) => {
+  await t.client.put("a/n", "5");
+  await t.keva("import --prefix b --format json", { stdin: '{"n": "5"}' });
   await t.keva("import --from a --prefix b");
-  await using live = await t.client.live("b/");
-  assert.deepEqual(live.value, { debug: false });
+  assert.equal(await t.client.update("b/n", (n = 0) => n + 1), 6);
 });
 
 test("a copy leaves out locks, and makes nothing permanent", async (t) => {
