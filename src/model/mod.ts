@@ -35,4 +35,4 @@ export {
   keptReason,
   revertActionOf,
 } from "./reverts.ts";
-export { isJsonType, parseTypedValue, syntaxOf, typedJson } from "./typed_value.ts";
+export { isJsonType, isScalarJson, parseTypedValue, syntaxOf, typedJson } from "./typed_value.ts";

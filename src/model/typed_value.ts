@@ -40,6 +40,11 @@ export function typedJson(text: string, contentType: string): string | undefined
   }
 }
 
+/** Whether the text is a number, a boolean or null of JSON. */
+export function isScalarJson(text: string): boolean {
+  return /^\s*[^\s[{"]/.test(text) && typedJson(text, "application/json") !== undefined;
+}
+
 function jsonOfTree(tree: Tree, syntax: Syntax): string {
   if (tree.kind === "list") return `[${tree.items.map((one) => jsonOfTree(one, syntax))}]`;
   if (tree.kind !== "mapping") {

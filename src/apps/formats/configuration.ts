@@ -13,10 +13,8 @@ import {
 } from "../../base/mod.ts";
 import {
   isPlainType,
-  jsonOfStored,
   keptType,
   kindOf,
-  parseTypedValue,
   QUOTED_TYPE,
   type StrictKind,
   TEXT_TYPE,
@@ -46,6 +44,9 @@ const PASTED = [
   [/[\u200b\u2060\ufeff]/, "an invisible character"],
   [/[‘’“”„]/, "typographic quotes"],
 ] as const;
+
+/** A version such as 1.10 loses a digit as a number. 30.0 does not count, as its zero means nothing. */
+const VERSION = /^\d+\.\d*[1-9]0+$/;
 
 export type ReadOptions = Omit<FileOptions, "lose"> & {
   /** Undefined: standard input. */
@@ -90,9 +91,6 @@ export async function readImportSource(
       items: entries.map(itemOf),
       replacementOf(stored, item) {
         if (!treeFormat) return retyped(stored, item);
-        if (item.contentType === QUOTED_TYPE && isPlainType(stored.contentType)) {
-          return overPlainText(stored, item);
-        }
         if (exportsAlike(treeFormat, nameOf(item.key), [stored, item])) return stored;
         checkBareWord(stored, item);
         if (!prune && hasAllOf(stored, item)) return stored;
@@ -111,7 +109,7 @@ export async function readImportSource(
           );
         }
         if (!prune) checkMembersKept(stored, item);
-        return item;
+        return staysPlain(stored, item) ? { ...item, contentType: TEXT_TYPE } : item;
       },
       ...prune
         ? { prunes: (key) => format !== "dir" || hidden || !isHidden(nameOf(key)) }
@@ -136,15 +134,10 @@ export function retyped(stored: TypedBytes, item: SourceItem): TypedBytes {
   throw mismatch(item, type.error, advice);
 }
 
-/**
- * Programs may parse plain text as a counter or a flag, and an edited export has it in quotes. So it
- * stays plain, unless parsing would change the digits of the new string.
- */
-function overPlainText(stored: TypedBytes, item: TypedBytes): TypedBytes {
-  const asJson = { value: item.value, contentType: "application/json" };
-  const digits = kindOf(asJson) === "number" && jsonOfStored(asJson);
-  if (digits && String(parseTypedValue(digits, asJson.contentType)) !== digits) return item;
-  return bytesEqual(stored.value, item.value) ? stored : { ...item, contentType: TEXT_TYPE };
+/** Programs may parse plain text as a counter or a flag, which an edited export has in quotes. */
+function staysPlain(stored: TypedBytes, { contentType, tree }: SourceItem): boolean {
+  return contentType === QUOTED_TYPE && isPlainType(stored.contentType) &&
+    !(tree?.kind === "string" && VERSION.test(tree.text));
 }
 
 /** In YAML, a mistyped `flase` is a string, so only quotes name that type. */
@@ -155,10 +148,10 @@ function checkBareWord(stored: TypedBytes, item: SourceItem): void {
   }
 }
 
-/** Whether a number such as 1.10 replaces a string. 30.0 does not count, as its zero means nothing. */
+/** Whether a number such as 1.10 replaces a string. */
 function isUnquotedVersion(stored: TypedBytes, { tree }: SourceItem): boolean {
   return (kindOf(stored) ?? "string") === "string" && tree?.kind === "literal" &&
-    /^\d+\.\d*[1-9]0+$/.test(tree.text);
+    VERSION.test(tree.text);
 }
 
 /** A mapping in one key is replaced as a whole, so a file with only some members would lose the rest. */

@@ -1,7 +1,15 @@
 /** The keys under another prefix as the source of an import, with their exact values and types. */
 
-import { bytesText, CommandError, concat, limits, printedKey, usageError } from "../../base/mod.ts";
-import { isLockKey } from "../../model/mod.ts";
+import {
+  bytesText,
+  CommandError,
+  concat,
+  latin1Text,
+  limits,
+  printedKey,
+  usageError,
+} from "../../base/mod.ts";
+import { isLockKey, isPlainType, isScalarJson, kindOf, type TypedBytes } from "../../model/mod.ts";
 import type { KevaClient } from "../../client/mod.ts";
 import { failIfPartial } from "../common/mod.ts";
 import { type ImportSource, kindChangeOf, type SourceItem } from "./import_changes.ts";
@@ -22,11 +30,7 @@ export async function readCopiedPrefix(
 ): Promise<ImportSource> {
   // A second copy would contain the first, and pruning would delete the source.
   if (from.every((byte, at) => at >= prefix.length || byte === prefix[at])) {
-    throw usageError(
-      `${printedKey(from)} and ${
-        printedKey(prefix)
-      } share keys; choose prefixes of which neither begins with the other`,
-    );
+    throw usageError("--from and --prefix share keys; neither may begin with the other");
   }
   const items: SourceItem[] = [];
   let bytes = 0;
@@ -51,10 +55,20 @@ export async function readCopiedPrefix(
     items,
     replacementOf(stored, item) {
       // No file shows that the source has false as a string, or null in place of a password.
-      const change = kindChangeOf(stored, item);
+      const change = kindChangeOf(stored, item) ?? parsingChangeOf(stored, item);
       if (change) losses.add(`${item.place}: ${printedKey(item.key)} would change from ${change}`);
       return item;
     },
-    ...prune && { prunes: () => true },
+    // Also without --prune, so that the copy fails unless it can compare with every stored key.
+    prunes: () => prune === true,
   };
+}
+
+/** Programs read plain text such as 2.10 as a number, unlike an imported string. */
+function parsingChangeOf(stored: TypedBytes, next: TypedBytes): string | undefined {
+  if (kindOf(stored) || !isScalarJson(latin1Text(next.value))) return undefined;
+  const [from, to] = [stored, next].map((one) =>
+    isPlainType(one.contentType) ? "plain text" : "string"
+  );
+  return from === to ? undefined : `${from} to ${to}`;
 }

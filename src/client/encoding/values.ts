@@ -3,6 +3,7 @@
 import { fromUtf8, printedKey } from "../../base/mod.ts";
 import {
   isJsonType,
+  isScalarJson,
   parseTypedValue,
   QUOTED_TYPE,
   STRING_TYPE,
@@ -77,8 +78,7 @@ export function jsonOf(item: Stored): unknown {
 
 /** Throws for an imported string that parsing would turn into a number, a boolean or null. */
 export function checkNotQuoted(item: Stored, advice: string): void {
-  if (item.contentType !== QUOTED_TYPE) return;
-  if (!/^[^[{"]/.test(typedJson(textOf(item), JSON_TYPE) ?? "")) return;
+  if (item.contentType !== QUOTED_TYPE || !isScalarJson(textOf(item))) return;
   throw notJson(
     `${valueName(item)} is a string since an import, and parsing would change its type`,
     `${advice}, or if it is no string, import it without quotes.`,

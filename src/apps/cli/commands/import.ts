@@ -158,7 +158,7 @@ export function importCommand(context: Context) {
     )
     .option("--dry-run", "show the changes, and store nothing")
     .addOption(previewValuesOption())
-    .option("--prune", "delete the keys under the prefix that FILE does not have")
+    .option("--prune", "delete the keys under the prefix that FILE or --from does not have")
     .option(
       "--in-parts",
       "store a large FILE in several transactions, between which readers see a mix",

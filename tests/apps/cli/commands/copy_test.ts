@@ -49,10 +49,12 @@ test("a copy changes the kind of a stored value only with --lossy", async (t) =>
   assert.deepEqual(await itemsOf(t, "b/"), await itemsOf(t, "a/"));
 });
 
-test("a copy repairs one that went through JSON", async (t) => {
+test("a copy changes only with --lossy whether programs parse a key", async (t) => {
   await t.client.put("a/n", "5");
   await t.keva("import --prefix b --format json", { stdin: '{"n": "5"}' });
-  await t.keva("import --from a --prefix b");
+  assert.match((await t.keva("import --from a --prefix b")).stderr, /from string to plain text/);
+  assert.match((await t.keva("import --from b --prefix a")).stderr, /from plain text to string/);
+  await t.keva("import --from a --prefix b --lossy");
   assert.equal(await t.client.update("b/n", (n = 0) => n + 1), 6);
 });
 

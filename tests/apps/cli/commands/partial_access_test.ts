@@ -219,3 +219,15 @@ test(
     assert.match((await job("import @items --dry-run")).stderr, /exceeds the quota of app\//);
   },
 );
+
+test(
+  "a copy fails if it cannot compare with the keys that it replaces",
+  "new/,read app/,write",
+  async ({ admin, job }) => {
+    await admin("put new/secret null --content-type application/json");
+    assert.equal((await job("import --from new/ --prefix app/")).exit, 1);
+    assert.match(await admin("get app/secret"), /^old/);
+    await admin("policy add p,job,app/,read");
+    assert.equal((await job("import --from new/ --prefix app/ --lossy")).exit, 0);
+  },
+);
