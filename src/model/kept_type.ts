@@ -8,7 +8,7 @@
 import { err, fromUtf8, latin1Text, ok, printedKey, type Result } from "../base/mod.ts";
 import { U64_CONTENT_TYPE, V8_CONTENT_TYPE } from "./deno_values.ts";
 import { literalOf } from "./literals.ts";
-import { isJsonType, syntaxOf, typedJson } from "./typed_value.ts";
+import { isJsonType, isScalarJson, syntaxOf, typedJson } from "./typed_value.ts";
 
 export type TypedBytes = { readonly value: Uint8Array; readonly contentType: string };
 
@@ -47,6 +47,11 @@ const DEFAULT_TYPE = /^(text\/plain|application\/(octet-stream|x-www-form-urlenc
 export function isPlainType(contentType: string): boolean {
   return contentType !== STRING_TYPE && contentType !== QUOTED_TYPE &&
     DEFAULT_TYPE.test(contentType);
+}
+
+/** Whether this is plain text that readers of JSON get as a number, a boolean or null. */
+export function isPlainScalar({ value, contentType }: TypedBytes): boolean {
+  return isPlainType(contentType) && isScalarJson(latin1Text(value));
 }
 
 /** The value in JSON. Undefined if programs get it as text or bytes. */

@@ -6,17 +6,19 @@ import {
   CommandError,
   concat,
   decodeTextFile,
+  latin1Text,
   limits,
   printedKey,
   usageError,
   utf8,
 } from "../../base/mod.ts";
 import {
-  isPlainType,
+  isPlainScalar,
   keptType,
   kindOf,
   QUOTED_TYPE,
   type StrictKind,
+  STRING_TYPE,
   TEXT_TYPE,
   type TypedBytes,
   typeMismatchText,
@@ -109,7 +111,7 @@ export async function readImportSource(
           );
         }
         if (!prune) checkMembersKept(stored, item);
-        return staysPlain(stored, item) ? { ...item, contentType: TEXT_TYPE } : item;
+        return item.contentType === QUOTED_TYPE ? stringOver(stored, item, losses) : item;
       },
       ...prune
         ? { prunes: (key) => format !== "dir" || hidden || !isHidden(nameOf(key)) }
@@ -134,10 +136,17 @@ export function retyped(stored: TypedBytes, item: SourceItem): TypedBytes {
   throw mismatch(item, type.error, advice);
 }
 
-/** Programs may parse plain text as a counter or a flag, which an edited export has in quotes. */
-function staysPlain(stored: TypedBytes, { contentType, tree }: SourceItem): boolean {
-  return contentType === QUOTED_TYPE && isPlainType(stored.contentType) &&
-    !(tree?.kind === "string" && VERSION.test(tree.text));
+/** A string in place of a stored value. Programs go on reading that key as they did. */
+function stringOver(stored: TypedBytes, item: SourceItem, losses: Losses): TypedBytes {
+  if (stored.contentType === STRING_TYPE) return { ...item, contentType: STRING_TYPE };
+  if (!isPlainScalar(stored)) return item;
+  // It may be a counter or a flag, which an edited export has in quotes.
+  if (!VERSION.test(latin1Text(item.value))) return { ...item, contentType: TEXT_TYPE };
+  losses.add(
+    `${item.place}: ${printedKey(item.key)} would become a string, which programs cannot read as ` +
+      "JSON any more; that is right for a version, but of a number, drop the last zero",
+  );
+  return item;
 }
 
 /** In YAML, a mistyped `flase` is a string, so only quotes name that type. */

@@ -1,15 +1,7 @@
 /** The keys under another prefix as the source of an import, with their exact values and types. */
 
-import {
-  bytesText,
-  CommandError,
-  concat,
-  latin1Text,
-  limits,
-  printedKey,
-  usageError,
-} from "../../base/mod.ts";
-import { isLockKey, isPlainType, isScalarJson, kindOf, type TypedBytes } from "../../model/mod.ts";
+import { bytesText, CommandError, concat, limits, printedKey, usageError } from "../../base/mod.ts";
+import { isLockKey, isPlainScalar, isPlainType, kindOf, type TypedBytes } from "../../model/mod.ts";
 import type { KevaClient } from "../../client/mod.ts";
 import { failIfPartial } from "../common/mod.ts";
 import { type ImportSource, kindChangeOf, type SourceItem } from "./import_changes.ts";
@@ -30,7 +22,9 @@ export async function readCopiedPrefix(
 ): Promise<ImportSource> {
   // A second copy would contain the first, and pruning would delete the source.
   if (from.every((byte, at) => at >= prefix.length || byte === prefix[at])) {
-    throw usageError("--from and --prefix share keys; neither may begin with the other");
+    throw usageError(
+      "--from and --prefix share keys; put them side by side, as shop/ and staging/shop/ are",
+    );
   }
   const items: SourceItem[] = [];
   let bytes = 0;
@@ -66,9 +60,9 @@ export async function readCopiedPrefix(
 
 /** Programs read plain text such as 2.10 as a number, unlike an imported string. */
 function parsingChangeOf(stored: TypedBytes, next: TypedBytes): string | undefined {
-  if (kindOf(stored) || !isScalarJson(latin1Text(next.value))) return undefined;
-  const [from, to] = [stored, next].map((one) =>
-    isPlainType(one.contentType) ? "plain text" : "string"
-  );
-  return from === to ? undefined : `${from} to ${to}`;
+  if ((kindOf(stored) ?? "string") !== "string") return undefined;
+  if (isPlainScalar(stored) && !isPlainType(next.contentType)) return "plain text to string";
+  return isPlainScalar(next) && !isPlainType(stored.contentType)
+    ? "string to plain text"
+    : undefined;
 }

@@ -16,10 +16,13 @@ const ONE_VARIABLE =
 const OTHER_CASE =
   "differ only in letter case, so programs would keep the old value; write the name in capitals, or " +
   "add --prune and start the programs with keva run --uppercase";
+const LOST_VARIABLE =
+  "differ in letter case, so programs would lose that variable; write the name in capitals, or " +
+  "first start the programs with keva run --uppercase";
 
 /**
  * One sentence for each stored key that cannot be nested with a new one, or whose variable is that
- * of a new one, as it is or in capitals.
+ * of a new one, as it is or in capitals. A pruned key counts only if its variable would be missing.
  */
 export async function clashesOf(
   client: KevaClient,
@@ -53,6 +56,10 @@ export async function clashesOf(
   const clashes: string[] = [];
   const add = (key: Uint8Array, other: Uint8Array, what: string) =>
     clashes.push(`${printedKey(key)} and the new ${printedKey(other)} ${what}`);
+  for (const { key } of changes.filter(({ key, item }) => !item && isVariable(key))) {
+    const renamed = !variables.has(variableOf(key)) && capitals.get(variableOf(key));
+    if (renamed) add(key, renamed, LOST_VARIABLE);
+  }
   for (const { key, lease } of stored) {
     if (inSource.has(nameOf(key)) || isLockKey(key, lease)) continue;
     if (isVariable(key)) {

@@ -81,7 +81,7 @@ export function checkNotQuoted(item: Stored, advice: string): void {
   if (item.contentType !== QUOTED_TYPE || !isScalarJson(textOf(item))) return;
   throw notJson(
     `${valueName(item)} is a string since an import, and parsing would change its type`,
-    `${advice}, or if it is no string, import it without quotes.`,
+    `${advice}, or if it is no string, import it without quotes or store it with putJson.`,
   );
 }
 

@@ -95,7 +95,7 @@ only what differs is written. A file is stored at one revision; with more than $
 ${FILE_SIZE_MAX} it needs --in-parts. What parsers read differently is refused, unless you add --lossy.
 
 With --from in place of FILE, the keys under that prefix are copied with their types, except for
-locks. To change the type of a stored key, or to copy one that expires, add --lossy.
+locks. To replace a value by one of another kind, or to copy one that expires, add --lossy.
 
 Without --prefix, FILE has items as "keva export" writes them: objects with key or key64, value or
 value64 (base64), contentType and expiresMs. The output of "keva list --values --json", "etcdctl get

@@ -148,9 +148,20 @@ test("an imported string is never read as a number or a boolean, also after a wr
 });
 
 test("an imported version keeps its digits in a key that .env has made", async (t) => {
-  await t.keva("import --prefix a/ --format env", { stdin: "V=1.9" });
-  await t.keva("import --prefix a/ --format yaml", { stdin: 'V: "1.10"' });
-  await assert.rejects(t.client.getJson("a/V"), { code: "notJson" });
+  await t.keva("import --prefix a/ --format env", { stdin: "V=1.9\nTAG=latest" });
+  const stdin = 'V: "1.10"\nTAG: "1234e56"';
+  const { stderr } = await t.keva("import --prefix a/ --format yaml", { stdin });
+  assert.match(stderr, /a.V would become a string.*\n.*nothing was written/);
+  await t.keva("import --prefix a/ --format yaml --lossy", { stdin });
+  for (const key of ["a/V", "a/TAG"]) {
+    await assert.rejects(t.client.getJson(key), { code: "notJson" });
+  }
+});
+
+test("a string that an update has stored stays readable after an import", async (t) => {
+  await t.client.update("a/v", () => "1.10");
+  await t.keva("import --prefix a/ --format yaml", { stdin: 'v: "1.20"' });
+  assert.equal((await t.client.getJson("a/v"))?.value, "1.20");
 });
 
 test("a counter in plain text counts on after its export was edited and imported", async (t) => {
@@ -179,7 +190,9 @@ test("a move from .env to YAML leaves no old value under a name in capitals", as
   const { stderr } = await t.keva("import --prefix a/ --format yaml", { stdin: "port: 2" });
   assert.match(stderr, /a.PORT and the new a.port differ only in letter case/);
   assert.deepEqual(await t.stored(), { "a/PORT": "1" });
-  await t.keva("import --prefix a/ --format yaml --prune", { stdin: "port: 2" });
+  const pruned = await t.keva("import --prefix a/ --format yaml --prune", { stdin: "port: 2" });
+  assert.match(pruned.stderr, /would lose that variable.*--uppercase\n.*nothing was written/);
+  await t.keva("import --prefix a/ --format yaml --prune --lossy", { stdin: "port: 2" });
   assert.deepEqual(await t.stored(), { "a/port": "2" });
   assert.equal((await t.keva("import --prefix a/ --format yaml", { stdin: "Port: x" })).exit, 0);
 });
