@@ -50,7 +50,7 @@ const GROUPS: Readonly<Record<string, Loaders>> = {
     revert: async () => (await import("./commands/revert.ts")).revertCommand,
   },
   "Configure programs:": {
-    import: async () => (await import("./commands/import.ts")).importCommand,
+    import: async () => (await import("./commands/import/command.ts")).importCommand,
     export: async () => (await import("./commands/export.ts")).exportCommand,
     edit: async () => (await import("./commands/edit.ts")).editCommand,
     run: async () => (await import("./commands/run.ts")).runCommand,
