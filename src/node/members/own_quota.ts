@@ -3,7 +3,7 @@
  * derives the cluster's quota from those of the nodes.
  */
 
-import { type Disk, memoryBudget, type Process } from "../../base/mod.ts";
+import { bytesText, type Disk, memoryBudget, type Process } from "../../base/mod.ts";
 import { type Quota, setQuotasCommand, type Write } from "../../state/kv/mod.ts";
 import { hasMember } from "../../consensus/members/mod.ts";
 import { diskBytesOf } from "../space/space.ts";
@@ -74,6 +74,7 @@ export class NodeQuotaUpdater {
   readonly #update: () => void;
   #quota: Quota | undefined;
   #measureAt = 0;
+  #isExceeded = false;
 
   constructor(parts: MemberParts) {
     this.#parts = parts;
@@ -87,7 +88,24 @@ export class NodeQuotaUpdater {
 
   tick(): void {
     this.#measure();
+    this.#warnIfExceeded();
     this.#update();
+  }
+
+  /** One restart with less memory or disk stops the growth of the whole cluster. */
+  #warnIfExceeded(): void {
+    const { usedBytes, usedKeyBytes } = this.#parts.state();
+    const { bytes = Infinity, keyBytes = Infinity } = this.#quota ?? {};
+    const wasExceeded = this.#isExceeded;
+    this.#isExceeded = usedKeyBytes > keyBytes || usedBytes > bytes;
+    if (wasExceeded || !this.#isExceeded) return;
+    const [remedy, used, room] = usedKeyBytes > keyBytes
+      ? ["more memory for the keys", usedKeyBytes, keyBytes]
+      : ["a larger disk or storage.quota_bytes", usedBytes, bytes];
+    this.#parts.log.warn(
+      `this node's quota is exceeded, so the cluster refuses writes that add more: give it ${remedy}`,
+      { used: bytesText(used), quota: bytesText(room) },
+    );
   }
 
   /** Recomputes the quota periodically, because the memory limit and the disk can change. */

@@ -84,6 +84,8 @@ Deno.test("data above the quota opens, and can be read and overwritten", async (
   await untilQuota(cluster, 2_000);
   assert.equal(await cluster.get("n1", "109"), VALUE);
   assert.equal(await fill(cluster), 10);
+  const warnings = cluster.logged.get("n1")?.filter((line) => line.includes("quota is exceeded"));
+  assert.equal(warnings?.length, 1);
 });
 
 Deno.test("nodes agree on every write while they crash and change their quotas", async () => {

@@ -3,7 +3,13 @@
 import { Command } from "@commander-js/extra-typings";
 import { readPolicyFiles } from "../../../model/access/mod.ts";
 import { checkStore, recipientsProblem } from "../../../storage/backup/mod.ts";
-import { type CertificateExpiry, CommandError, orThrow } from "../../../base/mod.ts";
+import {
+  bytesText,
+  type CertificateExpiry,
+  CommandError,
+  memoryBudget,
+  orThrow,
+} from "../../../base/mod.ts";
 import {
   clientFacingHostNames,
   type Config,
@@ -60,7 +66,7 @@ export function checkConfigCommand(context: Context) {
       const node = hasNode(context, loaded, options)
         ? await checkNode(context, selectNodeConfig(context, loaded, options))
         : { text: "", warnings: [] };
-      const warnings = [...loaded.warnings, ...node.warnings];
+      const warnings = [...loaded.warnings, ...memoryWarnings(loaded), ...node.warnings];
       for (const warning of warnings) warn(context, warning);
       const { length } = loaded.config.nodes;
       const count = length === 1 ? "1 node" : `${length} nodes`;
@@ -69,6 +75,14 @@ export function checkConfigCommand(context: Context) {
           `\n${nodeTable(loaded)}\n${settingTable(loaded)}${node.text}`,
       );
     });
+}
+
+/** Only the setting counts, because the node may run with another limit than this command. */
+function memoryWarnings({ config: { storage, limits } }: LoadedConfig): string[] {
+  const { lackingBytes } = memoryBudget({ ...storage, ...limits });
+  return lackingBytes === 0 ? [] : [
+    `storage.memory_bytes is ${bytesText(lackingBytes)} too low, so a high load may end the node`,
+  ];
 }
 
 /** Whether to check a node: one was named, even a wrong one, or the host name is listed. */

@@ -121,6 +121,14 @@ Deno.test("files with ~ or $ are used if they exist, else the error names the ca
   assert.match(own.stderr, /^keva: --cert is "~\/a.pem": only a shell/);
 });
 
+Deno.test("check-config warns of too little memory, as the node would", async () => {
+  const warnings = async (size: string) =>
+    (await keva(["check-config", "--set", `storage.memory_bytes=${size}`], { files: FILES }))
+      .stderr;
+  assert.match(await warnings("128MiB"), /storage.memory_bytes is 12\d MiB too low/);
+  assert.equal(await warnings("256MiB"), "");
+});
+
 Deno.test("unusual paths in settings cause a warning with their place", async () => {
   const text = `${FILE}[access]\nclients = "authenticated"\npolicy = ["a.csv", "$NAME/b.csv"]\n`;
   const args = ["check-config", "--set", "keys.private_key=~/node.key"];
