@@ -138,7 +138,9 @@ export function retyped(stored: TypedBytes, item: SourceItem): TypedBytes {
 
 /** A string in place of a stored value. Programs go on reading that key as they did. */
 function stringOver(stored: TypedBytes, item: SourceItem, losses: Losses): TypedBytes {
-  if (stored.contentType === STRING_TYPE) return { ...item, contentType: STRING_TYPE };
+  if (stored.contentType === STRING_TYPE || kindOf(stored) === "string") {
+    return { ...item, contentType: STRING_TYPE };
+  }
   if (!isPlainScalar(stored)) return item;
   // It may be a counter or a flag, which an edited export has in quotes.
   if (!VERSION.test(latin1Text(item.value))) return { ...item, contentType: TEXT_TYPE };

@@ -58,11 +58,14 @@ export async function readCopiedPrefix(
   };
 }
 
-/** Programs read plain text such as 2.10 as a number, unlike an imported string. */
+/** How programs would read a string differently, although it stays a string in exports. */
 function parsingChangeOf(stored: TypedBytes, next: TypedBytes): string | undefined {
-  if ((kindOf(stored) ?? "string") !== "string") return undefined;
-  if (isPlainScalar(stored) && !isPlainType(next.contentType)) return "plain text to string";
+  const [from, to] = [stored, next].map(kindOf);
+  if (from === "null") return undefined;
+  if (from !== to) return from ? "JSON in quotes to text" : "text to JSON in quotes";
+  const parsed = "plain text that json() parses";
+  if (isPlainScalar(stored) && !isPlainType(next.contentType)) return `${parsed} to string`;
   return isPlainScalar(next) && !isPlainType(stored.contentType)
-    ? "string to plain text"
+    ? `string to ${parsed}`
     : undefined;
 }

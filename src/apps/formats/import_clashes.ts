@@ -15,10 +15,10 @@ const ONE_VARIABLE =
   "become one variable, which keva run refuses; delete the former, or with --prune all keys that the import lacks";
 const OTHER_CASE =
   "differ only in letter case, so programs would keep the old value; write the name in capitals, or " +
-  "add --prune and start the programs with keva run --uppercase";
+  "start the programs with keva run --uppercase, and add --prune --lossy";
 const LOST_VARIABLE =
   "differ in letter case, so programs would lose that variable; write the name in capitals, or " +
-  "first start the programs with keva run --uppercase";
+  "start the programs with keva run --uppercase, and add --lossy";
 
 /**
  * One sentence for each stored key that cannot be nested with a new one, or whose variable is that

@@ -62,6 +62,8 @@ function isLiteral(text: string): boolean {
 const DOUBTFUL = /^(yes|no|on|off|[+-]?0(?!0*[0-7]$)[\d_]+|\d+e\d+|[+-]?\.(inf|nan))$/i;
 /** A symbol or a template, neither of which is a string to Ruby. */
 const RUBY = /^:[a-z_]|<%/i;
+/** What follows the name in `colour: #ff0000`. A real comment has a space after its sign. */
+const HASH_VALUE = /^:[ \t]+#\S/;
 const DOUBTFUL_VALUE =
   "has a value such as no, 010, 1e3, 2030-04-31, .inf, :name or <%= %>, on which programs " +
   "disagree; write true, false, a plain number or a real date, or put it in quotes";
@@ -98,7 +100,7 @@ function read(text: string, { document, lose }: FileOptions): Tree | undefined {
     const message = `a second document begins here; choose one with --document 1 to ${all.length}`;
     throw new FormatError(lineAt(second.range[0]), message);
   }
-  return first && new Reader(lineAt, lose).treeOf(first);
+  return first && new Reader(text, lineAt, lose).treeOf(first);
 }
 
 /** Stops at too deep a nesting, for which the parser would need a kilobyte per bracket. */
@@ -114,6 +116,7 @@ function* tokensOf(text: string, lineCounter: LineCounter): Generator<CST.Token>
 }
 
 class Reader {
+  readonly #text: string;
   readonly #lineAt: (offset: number) => number;
   readonly #lose: LoseInLine;
   /** An anchor is undefined while its own node is being read. */
@@ -121,7 +124,8 @@ class Reader {
   /** The size so far with all aliases expanded, which can grow exponentially. */
   #bytes = 0;
 
-  constructor(lineAt: (offset: number) => number, lose: LoseInLine) {
+  constructor(text: string, lineAt: (offset: number) => number, lose: LoseInLine) {
+    this.#text = text;
     this.#lineAt = lineAt;
     this.#lose = lose;
   }
@@ -174,6 +178,13 @@ class Reader {
       if (name.text !== "<<" || !isScalar(key) || key.type !== "PLAIN") {
         const line = this.#lineAt(key.range[0]);
         if (hasDoubtful(tree)) this.#lose(line, `${name.text} ${DOUBTFUL_VALUE}`);
+        const isEmpty = tree.kind === "literal" && tree.text === "";
+        if (isEmpty && HASH_VALUE.test(this.#text.slice(key.range[1]))) {
+          this.#lose(
+            line,
+            `${name.text} has no value, because # begins a comment; put it in quotes`,
+          );
+        }
         // Few parsers take y and n for booleans, and they are common names.
         const isNoString = name.kind === "literal" && literalOf(name.text, "yaml") &&
           !/^[yn]$/i.test(name.text);

@@ -73,6 +73,13 @@ type Candidate = Pick<Item, "value"> & {
   readonly label: string;
 };
 
+type Chosen = Candidate & {
+  readonly setting: string;
+  readonly entry: Item & { name: string };
+  /** The position of its prefix. */
+  readonly layer: number;
+};
+
 export type VariableOptions = {
   /** The unsafe variables that keys may set. */
   readonly allow: readonly string[];
@@ -88,13 +95,12 @@ export function keyVariables(
 ): Variables {
   const idOf = (name: string) => options.dotnet ? dotnetId(name) : name;
   checkNoneOmitted(prefixes, options);
-  let chosen:
-    (Candidate & { readonly setting: string; readonly entry: Item & { name: string } })[] = [];
-  for (const { prefix, items } of prefixes) {
+  let chosen: Chosen[] = [];
+  for (const [layer, { prefix, items }] of prefixes.entries()) {
     const settingOf = ({ key }: Item) => idOf(nameUnder(prefix, key));
     const own = items.flatMap((item) => {
       const [setting, entry] = [settingOf(item), { ...item, name: nameUnder(prefix, item.key) }];
-      return candidatesOf(item, prefix, options).map((one) => ({ ...one, setting, entry }));
+      return candidatesOf(item, prefix, options).map((one) => ({ ...one, setting, entry, layer }));
     });
     const ids = new Set(own.map(({ name }) => idOf(name)));
     // A list replaces that of an earlier prefix as a whole, even if it is shorter.
@@ -141,7 +147,7 @@ function checkNoneOmitted(prefixes: readonly PrefixItems[], options: VariableOpt
 
 /** One phrase for each reason, with all keys that it concerns, so that one attempt shows them all. */
 function faultsOf(
-  all: readonly Candidate[],
+  all: readonly Chosen[],
   { allow, idOf }: Pick<VariableOptions, "allow"> & { idOf: (name: string) => string },
 ): string[] {
   const named = all.filter(({ name }) => name !== "");
@@ -149,6 +155,10 @@ function faultsOf(
   const toAllow = [...new Set(unsafe.map(({ name }) => name))].join();
   const clashes = [...Map.groupBy(named, ({ name }) => idOf(name)).values()]
     .filter((group) => group.length > 1);
+  const layers = new Map(named.map(({ name, layer }) => [name, layer]));
+  const inVain = named.filter(({ name, layer }) =>
+    (layers.get(name.toUpperCase()) ?? layer) < layer
+  );
   const orMove = "or move out of the prefix";
   const reasons: (readonly [readonly Candidate[], string])[] = [
     [unsafe, `can change what the program runs or trusts (add --allow ${toAllow}, ${orMove})`],
@@ -161,6 +171,7 @@ function faultsOf(
       `would exceed the 128 KiB of a variable (shorten, ${orMove})`,
     ],
     [all.filter(({ name }) => name === ""), `would have no name (rename, ${orMove})`],
+    [inVain, "would not override the same name in capitals (rename, or add --uppercase)"],
     ...clashes.map((group) =>
       [group, `would share the name ${group[0]?.name} (keep one)`] as const
     ),

@@ -1,7 +1,15 @@
 /** Gives the value of a key to the function of an update, and stores its result with the same meaning. */
 
 import { printedKey, utf8 } from "../../base/mod.ts";
-import { isJsonType, isRoundedInteger, kindOf, STRING_TYPE, typedJson } from "../../model/mod.ts";
+import {
+  isJsonType,
+  isRoundedInteger,
+  isScalarJson,
+  kindOf,
+  QUOTED_TYPE,
+  STRING_TYPE,
+  typedJson,
+} from "../../model/mod.ts";
 import type { Bytes, Item } from "../types.ts";
 import {
   checkNotQuoted,
@@ -79,8 +87,10 @@ function encode(value: unknown, old: Decoded | null): { body: Bytes; contentType
   if (old && old.kind !== "text" && jsonText(value) === jsonText(decode(old.item).value)) {
     return { body: old.item.value, contentType: old.item.contentType };
   }
-  const keepsType = old !== null && (old.kind === "untyped" || isJsonType(old.item.contentType));
-  return { body: jsonText(value), contentType: keepsType ? old.item.contentType : JSON_TYPE };
+  const [body, type] = [jsonText(value), old?.item.contentType ?? ""];
+  const isReadable = type !== QUOTED_TYPE || !isScalarJson(body);
+  const keepsType = isJsonType(type) || (old?.kind === "untyped" && isReadable);
+  return { body, contentType: keepsType ? type : JSON_TYPE };
 }
 
 /** Whether the text is a number, list, date and so on, as the item is. A put would keep the type too. */

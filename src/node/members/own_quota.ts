@@ -101,7 +101,7 @@ export class NodeQuotaUpdater {
     if (wasExceeded || !this.#isExceeded) return;
     const [remedy, used, room] = usedKeyBytes > keyBytes
       ? ["more memory for the keys", usedKeyBytes, keyBytes]
-      : ["a larger disk or storage.quota_bytes", usedBytes, bytes];
+      : ["a larger disk, or raise storage.quota_bytes if it is set", usedBytes, bytes];
     this.#parts.log.warn(
       `this node's quota is exceeded, so the cluster refuses writes that add more: give it ${remedy}`,
       { used: bytesText(used), quota: bytesText(room) },

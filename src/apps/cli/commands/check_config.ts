@@ -3,13 +3,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { readPolicyFiles } from "../../../model/access/mod.ts";
 import { checkStore, recipientsProblem } from "../../../storage/backup/mod.ts";
-import {
-  bytesText,
-  type CertificateExpiry,
-  CommandError,
-  memoryBudget,
-  orThrow,
-} from "../../../base/mod.ts";
+import { type CertificateExpiry, CommandError, memoryBudget, orThrow } from "../../../base/mod.ts";
 import {
   clientFacingHostNames,
   type Config,
@@ -79,9 +73,9 @@ export function checkConfigCommand(context: Context) {
 
 /** Only the setting counts, because the node may run with another limit than this command. */
 function memoryWarnings({ config: { storage, limits } }: LoadedConfig): string[] {
-  const { lackingBytes } = memoryBudget({ ...storage, ...limits });
-  return lackingBytes === 0 ? [] : [
-    `storage.memory_bytes is ${bytesText(lackingBytes)} too low, so a high load may end the node`,
+  return memoryBudget({ ...storage, ...limits }).lackingBytes === 0 ? [] : [
+    "storage.memory_bytes is too low, so a high load may end the node; raise it, or lower " +
+    "storage.cache_bytes and limits.value_bytes_max if they are set",
   ];
 }
 

@@ -158,10 +158,26 @@ test("an imported version keeps its digits in a key that .env has made", async (
   }
 });
 
-test("a string that an update has stored stays readable after an import", async (t) => {
+test("a string that a program has stored stays readable after an import", async (t) => {
   await t.client.update("a/v", () => "1.10");
-  await t.keva("import --prefix a/ --format yaml", { stdin: 'v: "1.20"' });
+  await t.client.putJson("a/mode", "red");
+  await t.keva("import --prefix a/ --format yaml", { stdin: 'v: "1.20"\nmode: blue' });
   assert.equal((await t.client.getJson("a/v"))?.value, "1.20");
+  assert.equal((await t.client.getJson("a/mode"))?.value, "blue");
+});
+
+test("an update of an imported string stores a number that can be read", async (t) => {
+  await t.keva("import --prefix a/ --format yaml", { stdin: 'list: "[7]"' });
+  await t.client.update("a/list", (list) => list.length);
+  assert.equal((await t.client.getJson("a/list"))?.value, 1);
+});
+
+test("a value of YAML that begins with # does not become null", async (t) => {
+  const load = (stdin: string) => t.keva("import --prefix a/ --format yaml", { stdin });
+  const { stderr } = await load("db:\n  password: #SECRET\n");
+  assert.match(stderr, /line 2: password has no value, because # begins a comment/);
+  assert.deepEqual([stderr.includes("SECRET"), await t.stored()], [false, {}]);
+  assert.equal((await load("a: # later\nb: #section\n  c: 1 #one\nd:\n#e: 2\n")).exit, 0);
 });
 
 test("a counter in plain text counts on after its export was edited and imported", async (t) => {
@@ -191,7 +207,7 @@ test("a move from .env to YAML leaves no old value under a name in capitals", as
   assert.match(stderr, /a.PORT and the new a.port differ only in letter case/);
   assert.deepEqual(await t.stored(), { "a/PORT": "1" });
   const pruned = await t.keva("import --prefix a/ --format yaml --prune", { stdin: "port: 2" });
-  assert.match(pruned.stderr, /would lose that variable.*--uppercase\n.*nothing was written/);
+  assert.match(pruned.stderr, /would lose that variable.*--uppercase.*\n.*nothing was written/);
   await t.keva("import --prefix a/ --format yaml --prune --lossy", { stdin: "port: 2" });
   assert.deepEqual(await t.stored(), { "a/port": "2" });
   assert.equal((await t.keva("import --prefix a/ --format yaml", { stdin: "Port: x" })).exit, 0);

@@ -53,10 +53,10 @@ test("a copy changes only with --lossy whether programs parse a key", async (t) 
   await t.client.put("a/n", "5");
   await t.keva("import --prefix b --format json", { stdin: '{"n": "5"}' });
   assert.match((await t.keva("import --from a --prefix b")).stderr, /from string to plain text/);
-  assert.match((await t.keva("import --from b --prefix a")).stderr, /from plain text to string/);
+  assert.match((await t.keva("import --from b --prefix a")).stderr, /from plain text .* to string/);
   await t.client.putJson("c/n", "many");
-  assert.match((await t.keva("import --from a --prefix c")).stderr, /from string to plain text/);
-  assert.match((await t.keva("import --from c --prefix a")).stderr, /from plain text to string/);
+  assert.match((await t.keva("import --from a --prefix c")).stderr, /JSON in quotes to text/);
+  assert.match((await t.keva("import --from c --prefix a")).stderr, /text to JSON in quotes/);
   await t.keva("import --from a --prefix b --lossy");
   assert.equal(await t.client.update("b/n", (n = 0) => n + 1), 6);
 });

@@ -24,6 +24,13 @@ Deno.test("keys become valid names, and later prefixes win", () => {
   assert.deepEqual(made(true), { DB_URL: "2", PORT: "1", _2X_: "1" });
 });
 
+Deno.test("a later port does not leave an earlier PORT in force", () => {
+  const [base, own] = [under("a/", { PORT: "1" }), under("b/", { port: "2" })];
+  assert.throws(() => keyVariables([base, own], { allow: [] }), /b.port would not override/);
+  assert.equal(keyVariables([base, own], { allow: [], uppercase: true }).get("PORT"), "2");
+  assert.equal(keyVariables([base, under("b/", { port: "2", PORT: "3" })], { allow: [] }).size, 2);
+});
+
 Deno.test("the separator replaces only slashes", () => {
   const variables = keyVariables([under("a/", { "db/max-size": "1" })], {
     allow: [],

@@ -125,7 +125,7 @@ Deno.test("check-config warns of too little memory, as the node would", async ()
   const warnings = async (size: string) =>
     (await keva(["check-config", "--set", `storage.memory_bytes=${size}`], { files: FILES }))
       .stderr;
-  assert.match(await warnings("128MiB"), /storage.memory_bytes is 12\d MiB too low/);
+  assert.match(await warnings("128MiB"), /storage.memory_bytes is too low/);
   assert.equal(await warnings("256MiB"), "");
 });
 

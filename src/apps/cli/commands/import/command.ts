@@ -215,7 +215,9 @@ async function importCopy(
   const [from, prefix] = [prefixOf(options.from, options), targetOf(options.prefix, options)];
   const [cluster, losses] = [await connectAndName(context, options), new Losses()];
   const source = await readCopiedPrefix(cluster.client, { ...options, from, prefix, losses });
-  if (source.items.length === 0) throw new CommandError(`no key begins with ${printedKey(from)}`);
+  if (source.items.length === 0) {
+    throw new CommandError(`no key begins with ${printedKey(from)}, locks aside`);
+  }
   await importChanges(context, source, { ...options, ...cluster, losses, under: prefix });
 }
 
