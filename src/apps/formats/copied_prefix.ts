@@ -1,7 +1,14 @@
 /** The keys under another prefix as the source of an import, with their exact values and types. */
 
 import { bytesText, CommandError, concat, limits, printedKey, usageError } from "../../base/mod.ts";
-import { isLockKey, isPlainScalar, isPlainType, kindOf, type TypedBytes } from "../../model/mod.ts";
+import {
+  isLockKey,
+  isPlainScalar,
+  isPlainType,
+  kindOf,
+  STRING_TYPE,
+  type TypedBytes,
+} from "../../model/mod.ts";
 import type { KevaClient } from "../../client/mod.ts";
 import { failIfPartial } from "../common/mod.ts";
 import { type ImportSource, kindChangeOf, type SourceItem } from "./import_changes.ts";
@@ -58,14 +65,15 @@ export async function readCopiedPrefix(
   };
 }
 
-/** How programs would read a string differently, although it stays a string in exports. */
+/** How `json()` would read a string differently, although it stays a string in exports. */
 function parsingChangeOf(stored: TypedBytes, next: TypedBytes): string | undefined {
-  const [from, to] = [stored, next].map(kindOf);
-  if (from === "null") return undefined;
-  if (from !== to) return from ? "JSON in quotes to text" : "text to JSON in quotes";
-  const parsed = "plain text that json() parses";
-  if (isPlainScalar(stored) && !isPlainType(next.contentType)) return `${parsed} to string`;
-  return isPlainScalar(next) && !isPlainType(stored.contentType)
-    ? `string to ${parsed}`
-    : undefined;
+  const [from, to] = [stored, next].map(readingOf);
+  // A key of plain text keeps its reading if it gets other plain text.
+  const arePlain = [stored, next].every(({ contentType }) => isPlainType(contentType));
+  return from === to || arePlain || kindOf(stored) === "null" ? undefined : `${from} to ${to}`;
+}
+
+function readingOf(item: TypedBytes): string {
+  if (item.contentType === STRING_TYPE || kindOf(item) === "string") return "a string of JSON";
+  return isPlainScalar(item) ? "plain text that json() parses" : "text that json() refuses";
 }

@@ -87,7 +87,7 @@ function valueOf(written: string, lose: (what: string) => void): string {
   }
   if (quote === "" && written.includes("#")) {
     lose(
-      "has a # that some parsers take for a comment; put a space before it, or the value in quotes",
+      "has a # that some parsers take for a comment; put the value in quotes, or a space before a comment",
     );
     return written;
   }

@@ -15,14 +15,16 @@ const ONE_VARIABLE =
   "become one variable, which keva run refuses; delete the former, or with --prune all keys that the import lacks";
 const OTHER_CASE =
   "differ only in letter case, so programs would keep the old value; write the name in capitals, or " +
-  "start the programs with keva run --uppercase, and add --prune --lossy";
+  "start the programs with keva run --uppercase, and delete the former";
+const FLATTENED =
+  "are one variable, but live objects and other readers would lose the former; edit an export as YAML or JSON instead";
 const LOST_VARIABLE =
   "differ in letter case, so programs would lose that variable; write the name in capitals, or " +
   "start the programs with keva run --uppercase, and add --lossy";
 
 /**
  * One sentence for each stored key that cannot be nested with a new one, or whose variable is that
- * of a new one, as it is or in capitals. A pruned key counts only if its variable would be missing.
+ * of a new one, as it is or in capitals. A pruned key counts if its variable or its nesting is lost.
  */
 export async function clashesOf(
   client: KevaClient,
@@ -57,8 +59,9 @@ export async function clashesOf(
   const add = (key: Uint8Array, other: Uint8Array, what: string) =>
     clashes.push(`${printedKey(key)} and the new ${printedKey(other)} ${what}`);
   for (const { key } of changes.filter(({ key, item }) => !item && isVariable(key))) {
-    const renamed = !variables.has(variableOf(key)) && capitals.get(variableOf(key));
-    if (renamed) add(key, renamed, LOST_VARIABLE);
+    const [same, alike] = [variables, capitals].map((one) => one.get(variableOf(key)));
+    if (same && nameOf(key).includes("/") && !nameOf(same).includes("/")) add(key, same, FLATTENED);
+    else if (!same && alike) add(key, alike, LOST_VARIABLE);
   }
   for (const { key, lease } of stored) {
     if (inSource.has(nameOf(key)) || isLockKey(key, lease)) continue;

@@ -62,8 +62,8 @@ function isLiteral(text: string): boolean {
 const DOUBTFUL = /^(yes|no|on|off|[+-]?0(?!0*[0-7]$)[\d_]+|\d+e\d+|[+-]?\.(inf|nan))$/i;
 /** A symbol or a template, neither of which is a string to Ruby. */
 const RUBY = /^:[a-z_]|<%/i;
-/** What follows the name in `colour: #ff0000`. A real comment has a space after its sign. */
-const HASH_VALUE = /^:[ \t]+#\S/;
+/** A value such as `#ff0000`, which YAML takes for a comment. A real one has a space after its sign. */
+const HASH_VALUE = /^[ \t]*#\S/;
 const DOUBTFUL_VALUE =
   "has a value such as no, 010, 1e3, 2030-04-31, .inf, :name or <%= %>, on which programs " +
   "disagree; write true, false, a plain number or a real date, or put it in quotes";
@@ -163,6 +163,13 @@ class Reader {
     if (text === "" && node.anchor && node.type === "PLAIN") {
       this.#fail(node, "an anchor (&) has no value; put the value in quotes if it is text");
     }
+    if (text === "" && node.type === "PLAIN" && HASH_VALUE.test(this.#text.slice(node.range[0]))) {
+      const advice = "put the value in quotes, or a space after the # of a comment";
+      this.#lose(
+        this.#lineAt(node.range[0]),
+        `there is no value, because # begins a comment; ${advice}`,
+      );
+    }
     const isString = tag === undefined ? node.type !== "PLAIN" : tag.endsWith(":str");
     return { kind: !isString && isLiteral(text) ? "literal" : "string", text, isBare: !isString };
   }
@@ -178,13 +185,6 @@ class Reader {
       if (name.text !== "<<" || !isScalar(key) || key.type !== "PLAIN") {
         const line = this.#lineAt(key.range[0]);
         if (hasDoubtful(tree)) this.#lose(line, `${name.text} ${DOUBTFUL_VALUE}`);
-        const isEmpty = tree.kind === "literal" && tree.text === "";
-        if (isEmpty && HASH_VALUE.test(this.#text.slice(key.range[1]))) {
-          this.#lose(
-            line,
-            `${name.text} has no value, because # begins a comment; put it in quotes`,
-          );
-        }
         // Few parsers take y and n for booleans, and they are common names.
         const isNoString = name.kind === "literal" && literalOf(name.text, "yaml") &&
           !/^[yn]$/i.test(name.text);

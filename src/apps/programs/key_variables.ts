@@ -155,9 +155,13 @@ function faultsOf(
   const toAllow = [...new Set(unsafe.map(({ name }) => name))].join();
   const clashes = [...Map.groupBy(named, ({ name }) => idOf(name)).values()]
     .filter((group) => group.length > 1);
-  const layers = new Map(named.map(({ name, layer }) => [name, layer]));
-  const inVain = named.filter(({ name, layer }) =>
-    (layers.get(name.toUpperCase()) ?? layer) < layer
+  // Proxy settings, which need --allow, are usually set in both spellings.
+  const spellings = Map.groupBy(
+    named.filter(({ name }) => !allow.includes(name)),
+    ({ name }) => name.toUpperCase(),
+  );
+  const inVain = [...spellings.values()].filter((group) =>
+    new Set(group.map(({ layer }) => layer)).size > 1
   );
   const orMove = "or move out of the prefix";
   const reasons: (readonly [readonly Candidate[], string])[] = [
@@ -171,7 +175,12 @@ function faultsOf(
       `would exceed the 128 KiB of a variable (shorten, ${orMove})`,
     ],
     [all.filter(({ name }) => name === ""), `would have no name (rename, ${orMove})`],
-    [inVain, "would not override the same name in capitals (rename, or add --uppercase)"],
+    ...inVain.map((group) =>
+      [
+        group,
+        "differ in letter case, so neither overrides the other (rename, or add --uppercase)",
+      ] as const
+    ),
     ...clashes.map((group) =>
       [group, `would share the name ${group[0]?.name} (keep one)`] as const
     ),

@@ -175,7 +175,8 @@ test("an update of an imported string stores a number that can be read", async (
 test("a value of YAML that begins with # does not become null", async (t) => {
   const load = (stdin: string) => t.keva("import --prefix a/ --format yaml", { stdin });
   const { stderr } = await load("db:\n  password: #SECRET\n");
-  assert.match(stderr, /line 2: password has no value, because # begins a comment/);
+  assert.match(stderr, /line 2: there is no value, because # begins a comment/);
+  assert.match((await load("channels:\n  - #general\n")).stderr, /line 2: there is no value/);
   assert.deepEqual([stderr.includes("SECRET"), await t.stored()], [false, {}]);
   assert.equal((await load("a: # later\nb: #section\n  c: 1 #one\nd:\n#e: 2\n")).exit, 0);
 });

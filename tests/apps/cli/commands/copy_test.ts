@@ -52,11 +52,13 @@ test("a copy changes the kind of a stored value only with --lossy", async (t) =>
 test("a copy changes only with --lossy whether programs parse a key", async (t) => {
   await t.client.put("a/n", "5");
   await t.keva("import --prefix b --format json", { stdin: '{"n": "5"}' });
-  assert.match((await t.keva("import --from a --prefix b")).stderr, /from string to plain text/);
-  assert.match((await t.keva("import --from b --prefix a")).stderr, /from plain text .* to string/);
   await t.client.putJson("c/n", "many");
-  assert.match((await t.keva("import --from a --prefix c")).stderr, /JSON in quotes to text/);
-  assert.match((await t.keva("import --from c --prefix a")).stderr, /text to JSON in quotes/);
+  await t.client.update("d/n", () => "few");
+  for (const [from, to] of ["ab", "ba", "ac", "ca", "bc", "cb", "bd"]) {
+    const { stderr } = await t.keva(`import --from ${from} --prefix ${to}`);
+    assert.match(stderr, /would change from/, `${from} to ${to}`);
+  }
+  assert.equal((await t.keva("import --from d --prefix c")).exit, 0);
   await t.keva("import --from a --prefix b --lossy");
   assert.equal(await t.client.update("b/n", (n = 0) => n + 1), 6);
 });

@@ -13,7 +13,9 @@ test("an edited .env file is not imported beside the nested keys that it came fr
   const refused = await t.keva("import --prefix p --format env", { stdin });
   assert.match(refused.stderr, /p.db.host and the new p.DB_HOST become one variable.* --prune/);
   assert.deepEqual(await t.stored(), { "p/db/host": "old" });
-  await t.keva("import --prefix p --format env --prune", { stdin });
+  const pruned = await t.keva("import --prefix p --format env --prune", { stdin });
+  assert.match(pruned.stderr, /other readers would lose the former.*\n.*nothing was written/);
+  await t.keva("import --prefix p --format env --prune --lossy", { stdin });
   assert.equal((await nested()).exit, 1);
   assert.deepEqual(await t.stored(), { "p/DB_HOST": "new" });
 });

@@ -26,7 +26,9 @@ Deno.test("keys become valid names, and later prefixes win", () => {
 
 Deno.test("a later port does not leave an earlier PORT in force", () => {
   const [base, own] = [under("a/", { PORT: "1" }), under("b/", { port: "2" })];
-  assert.throws(() => keyVariables([base, own], { allow: [] }), /b.port would not override/);
+  assert.throws(() => keyVariables([base, own], { allow: [] }), /a.PORT and b.port differ/);
+  assert.throws(() => keyVariables([own, base], { allow: [] }), /b.port and a.PORT differ/);
+  assert.equal(keyVariables([base, own], { allow: ["PORT", "port"] }).size, 2);
   assert.equal(keyVariables([base, own], { allow: [], uppercase: true }).get("PORT"), "2");
   assert.equal(keyVariables([base, under("b/", { port: "2", PORT: "3" })], { allow: [] }).size, 2);
 });
