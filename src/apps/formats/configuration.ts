@@ -146,7 +146,7 @@ function stringOver(stored: TypedBytes, item: SourceItem, losses: Losses): Typed
   if (!VERSION.test(latin1Text(item.value))) return { ...item, contentType: TEXT_TYPE };
   losses.add(
     `${item.place}: ${printedKey(item.key)} would become a string, which programs cannot read as ` +
-      "JSON any more; that is right for a version, but of a number, drop the last zero",
+      "JSON any more; add --lossy for a version, or drop the last zero of a number",
   );
   return item;
 }
