@@ -36,8 +36,8 @@ export const TEXT_TYPE = "text/plain; charset=utf-8";
 /** A string without quotes. Readers of JSON get it as a string, even if it is "12". */
 export const STRING_TYPE = `${TEXT_TYPE}; value=string`;
 /**
- * A string of an imported file. Readers of JSON refuse it if it is "12": its author may have meant
- * a string, but an export also puts plain text in quotes, which they read as a number.
+ * A string of an imported file. The client's `json()` refuses one such as "12", whose meaning is
+ * open: it may be a real string, or a counter in plain text that an export has put in quotes.
  */
 export const QUOTED_TYPE = `${TEXT_TYPE}; value=quoted`;
 

@@ -55,7 +55,7 @@ export async function readCopiedPrefix(
   return {
     items,
     replacementOf(stored, item) {
-      // No file shows that the source has false as a string, or null in place of a password.
+      // Stricter than for a file, in which the user would see a quoted false or an empty password.
       const change = kindChangeOf(stored, item) ?? parsingChangeOf(stored, item);
       if (change) losses.add(`${item.place}: ${printedKey(item.key)} would change from ${change}`);
       return item;

@@ -92,7 +92,7 @@ export class NodeQuotaUpdater {
     this.#update();
   }
 
-  /** One restart with less memory or disk stops the growth of the whole cluster. */
+  /** The smallest member sets the cluster's quota, so its log must say why writes are refused. */
   #warnIfExceeded(): void {
     const { usedBytes, usedKeyBytes } = this.#parts.state();
     const { bytes = Infinity, keyBytes = Infinity } = this.#quota ?? {};

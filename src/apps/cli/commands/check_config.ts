@@ -71,7 +71,7 @@ export function checkConfigCommand(context: Context) {
     });
 }
 
-/** Only the setting counts, because the node may run with another limit than this command. */
+/** Ignores the memory limit of this process, because the node may run under another one. */
 function memoryWarnings({ config: { storage, limits } }: LoadedConfig): string[] {
   return memoryBudget({ ...storage, ...limits }).lackingBytes === 0 ? [] : [
     "storage.memory_bytes is too low, so a high load may end the node; raise it, or lower " +
