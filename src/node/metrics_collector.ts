@@ -156,13 +156,15 @@ export class NodeMetricsCollector {
   }
 
   report(): PeerReport {
-    const { applier: { kv }, backups, time, serving, writes, reads } = this.#context;
+    const { applier: { kv }, backups, members, time, serving, writes, reads } = this.#context;
+    const { quota } = members.ownQuota;
     const hasLeft = serving.has("leaving") && serving.inability !== null &&
       writes.count + reads.count === 0;
     return {
       ...this.#condition(),
       ...time.report,
       ...hasLeft && { hasLeft },
+      ...quota && { quota },
       ...!kv.isClosed && { history: historyStatus(this.#context) },
       ...backups && { backup: backups.report },
     };

@@ -84,6 +84,8 @@ export type PeerReport = HealthReport & ClockReport & {
   /** The node is being removed, and has answered its last request. */
   readonly hasLeft?: boolean;
   readonly leaderPriority?: number;
+  /** How much the node can hold now, which it may not have announced. */
+  readonly quota?: { readonly bytes: number; readonly keyBytes?: number };
   readonly damage?: { readonly unrepaired: number };
   readonly history?: { readonly oldestRevision: Index; readonly isFetching?: true };
   /** Absent on a node without scheduled backups. */

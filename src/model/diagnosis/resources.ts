@@ -147,11 +147,14 @@ function diskLow(id: string, status: Status): Found | undefined {
 
 function memory(id: string, status: Status): Found | undefined {
   const { residentBytes: used, memoryLimitBytes: limit, usedKeyBytes = 0 } = status;
-  if (used === undefined || limit === undefined || used < limit * thresholds.memoryShare) return;
+  if (used === undefined || limit === undefined) return;
+  const isTooSmall = limit < MEMORY_BYTES_MIN;
+  if (used < limit * thresholds.memoryShare && !isTooSmall) return;
   const wanted = `${Math.ceil(Math.max(MEMORY_BYTES_MIN, 2 * used) / 2 ** 20)}M`;
   return {
     kind: "memory",
-    problem: `${id} uses ${bytesText(used)} of its ${bytesText(limit)} of memory`,
+    problem: `${id} uses ${bytesText(used)} of its ${bytesText(limit)} of memory` +
+      (isTooSmall ? `, but needs ${bytesText(MEMORY_BYTES_MIN)} under load` : ""),
     cause: `A node keeps all keys in memory, now about ${bytesText(usedKeyBytes)}, and a cache ` +
       "of values. The system ends or throttles a process that exceeds its limit.",
     fix: "Delete items, or give the machine or container more memory, and raise " +

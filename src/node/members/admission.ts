@@ -77,24 +77,22 @@ export function checkNewMember(
 }
 
 /**
- * Why a new node has too little room for the cluster's data, or null. A node as large as the
- * smallest member is always admitted, so that a full cluster can replace members.
+ * Why a node has too little room for the cluster's data, or null. A node as large as the smallest
+ * member always has enough, so that a full cluster can replace and restart members.
  */
-export function checkQuota(
+export function lackOfRoom(
   { usedBytes, quotaBytes, usedKeyBytes, keyQuotaBytes }: KvState,
   name: NodeId,
-  { quota }: Pick<Application, "quota">,
+  quota: Application["quota"],
 ): string | null {
   const { bytes = Infinity, keyBytes = Infinity } = quota ?? {};
-  if (bytes < Math.min(usedBytes, quotaBytes) * SIZE_TOLERANCE) {
+  if (bytes < Math.min(usedBytes, quotaBytes * SIZE_TOLERANCE)) {
     return `${name} has room for ${bytesText(bytes)} of data, but the cluster has ` +
-      `${
-        bytesText(usedBytes)
-      }; give it a larger disk or a higher storage.quota_bytes, and try again`;
+      `${bytesText(usedBytes)}; give it a larger disk or a higher storage.quota_bytes`;
   }
-  if (keyBytes >= Math.min(usedKeyBytes, keyQuotaBytes) * SIZE_TOLERANCE) return null;
+  if (keyBytes >= Math.min(usedKeyBytes, keyQuotaBytes * SIZE_TOLERANCE)) return null;
   return `${name} has room for ${bytesText(keyBytes)} of keys, but the cluster has ` +
-    `${bytesText(usedKeyBytes)}; give it more memory, and try again`;
+    `${bytesText(usedKeyBytes)}; give it more memory`;
 }
 
 /**

@@ -65,9 +65,9 @@ import {
   addMemberRegistryChange,
   checkInvitation,
   checkNewMember,
-  checkQuota,
   findNameOrAddressConflict,
   inviteAgainHint,
+  lackOfRoom,
 } from "./admission.ts";
 import type { Discovery } from "./discovery.ts";
 import type { MemberParts } from "./parts.ts";
@@ -223,7 +223,7 @@ export class MemberChanges implements MemberOperations {
       if (isRepeated) return ok(null); // the first answer was lost
       const refusal = checkInvitation(invitation, steadyTimeMs()) ??
         checkNewMember(registry, caller) ??
-        checkQuota(this.#parts.state(), id, application);
+        lackOfRoom(this.#parts.state(), id, application.quota);
       if (refusal !== null) return refused(refusal);
       const conflict = findNameOrAddressConflict(registry, id, location);
       if (conflict !== null) {

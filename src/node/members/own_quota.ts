@@ -9,6 +9,7 @@ import { hasMember } from "../../consensus/members/mod.ts";
 import { diskBytesOf } from "../space/space.ts";
 import { memoryOf, type MemorySettings } from "../core/options.ts";
 import type { MemberParts } from "./parts.ts";
+import { QuotaApproval } from "./quota_approval.ts";
 import { recordUpdater } from "./record_updater.ts";
 
 const MIB = 2 ** 20;
@@ -71,6 +72,7 @@ function roomOnDisk({ diskBytes, memoryBytes = Infinity }: Capacity): number | u
 
 export class NodeQuotaUpdater {
   readonly #parts: MemberParts;
+  readonly #approval: QuotaApproval;
   readonly #update: () => void;
   #quota: Quota | undefined;
   #measureAt = 0;
@@ -78,6 +80,7 @@ export class NodeQuotaUpdater {
 
   constructor(parts: MemberParts) {
     this.#parts = parts;
+    this.#approval = new QuotaApproval(parts);
     this.#update = recordUpdater(parts, { intervalMs: RETRY_MS, plan: () => this.#correction() });
   }
 
@@ -88,6 +91,7 @@ export class NodeQuotaUpdater {
 
   tick(): void {
     this.#measure();
+    this.#approval.tick(this.#quota);
     this.#warnIfExceeded();
     this.#update();
   }
@@ -95,7 +99,8 @@ export class NodeQuotaUpdater {
   /** The smallest member sets the cluster's quota, so its log must say why writes are refused. */
   #warnIfExceeded(): void {
     const { usedBytes, usedKeyBytes } = this.#parts.state();
-    const { bytes = Infinity, keyBytes = Infinity } = this.#quota ?? {};
+    if (this.#quota === undefined || !this.#approval.allows(this.#quota)) return;
+    const { bytes, keyBytes = Infinity } = this.#quota;
     const wasExceeded = this.#isExceeded;
     this.#isExceeded = usedKeyBytes > keyBytes || usedBytes > bytes;
     if (wasExceeded || !this.#isExceeded) return;
@@ -128,6 +133,7 @@ export class NodeQuotaUpdater {
     );
     const { quota } = this;
     if (quota === undefined) quotas.delete(self.directory);
+    else if (!this.#approval.allows(quota)) return null;
     else if (stored.size > 0 || usedBytes + uncountedBytes > announcedFromBytes(quota)) {
       quotas.set(self.directory, quota);
     }

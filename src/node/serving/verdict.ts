@@ -96,6 +96,8 @@ const TABLE = {
    * or has not yet checked for one.
    */
   otherReplicas: { ...UNREADY, keepsLeadership: true },
+  /** The node has too little memory or disk for the data (`members/quota_approval.ts`). */
+  tooSmall: UNREADY,
   /** The node is being removed from the cluster, and is no longer a voter. */
   leaving: DEPARTING,
   /** `keva drain` has prepared the node for a stop. */

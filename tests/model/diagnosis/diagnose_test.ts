@@ -68,6 +68,11 @@ const LIMITS: readonly (readonly [finding: string, Change, harmless: Change])[] 
     { loopDelayP99Ms: 900, uptimeMs: 59_999 },
   ],
   ["warning memory", { residentBytes: 17 * GIB }, { residentBytes: 17 * GIB - 1 }],
+  [
+    "warning memory",
+    { residentBytes: 1, memoryLimitBytes: GIB / 4 - 1 },
+    { residentBytes: 1, memoryLimitBytes: GIB / 4 },
+  ],
   ["warning connections", clients(3_200), clients(3_199)],
   ["warning clockSkew", { wallTimeMs: NOW_MS + 2_000 }, { wallTimeMs: NOW_MS + 1_999 }],
   ["warning clockSkew", { wallTimeMs: NOW_MS - 2_000 }, { wallTimeMs: NOW_MS - 1_999 }],

@@ -8,7 +8,7 @@ import {
   decodeMemberRpc,
   encodeMemberRpc,
 } from "../../../src/consensus/members/mod.ts";
-import { checkQuota } from "../../../src/node/members/admission.ts";
+import { lackOfRoom } from "../../../src/node/members/admission.ts";
 import { ownQuota } from "../../../src/node/members/own_quota.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
@@ -62,6 +62,10 @@ async function restart(cluster: SimCluster, id: string, quotaBytes?: number): Pr
   await cluster.start(id);
 }
 
+function outageOf(cluster: SimCluster, id: string): string {
+  return cluster.node(id).metrics().status.outage?.reason ?? "";
+}
+
 Deno.test("the smallest member sets the quota, until it is raised or removed", async () => {
   const cluster = await started([25_000, 10_000, 20_000]);
   assert.equal(cluster.node("n1").state.record("setting", "quota"), undefined);
@@ -88,6 +92,44 @@ Deno.test("data above the quota opens, and can be read and overwritten", async (
   assert.equal(warnings?.length, 1);
 });
 
+Deno.test("a node that restarts too small serves no clients, and the others take new keys", async () => {
+  for (const isLeader of [false, true]) {
+    const cluster = await started([20_000, 20_000, 20_000]);
+    const leader = await cluster.leader();
+    const small = isLeader ? leader : cluster.ids.find((id) => id !== leader) as string;
+    const other = cluster.ids.find((id) => id !== small) as string;
+    // It learns only after its start how much data there is.
+    cluster.crash(small);
+    await cluster.clock.advance(5_000);
+    for (let key = 100; key < 110; key++) valueOf(await cluster.put(other, String(key), VALUE));
+    cluster.quotaBytes.set(small, 9_700);
+    await cluster.start(small);
+    await cluster.clock.advance(20_000);
+    assert.match(outageOf(cluster, small), /has room for 9.47 KiB of data, but the cluster has/);
+    assert.equal(cluster.logged.get(small)?.filter((line) => /has room for/.test(line)).length, 1);
+    assert.equal(valueOf(await cluster.put(other, "new", VALUE)).kind, "writeApplied");
+
+    cluster.crash(cluster.ids.find((id) => id !== small && id !== other) as string);
+    await cluster.clock.advance(20_000);
+    assert.equal(valueOf(await cluster.put(other, "two", VALUE)).kind, "writeApplied", "it votes");
+
+    for (let key = 100; key < 105; key++) valueOf(await cluster.put(other, String(key), ""));
+    await untilQuota(cluster, 9_700);
+    assert.equal(outageOf(cluster, small), "");
+  }
+});
+
+Deno.test("if most voters are too small, they serve, and their quota applies", async () => {
+  const cluster = await started([10_000, 10_000, 10_000]);
+  await fill(cluster);
+  await restart(cluster, "n1", 2_000);
+  await cluster.clock.until(() => outageOf(cluster, "n1") !== "");
+  await restart(cluster, "n2", 2_000);
+  await cluster.clock.until(() => outageOf(cluster, "n1") === "");
+  await untilQuota(cluster, 2_000);
+  assert.equal(await cluster.get("n1", "109"), VALUE);
+});
+
 Deno.test("nodes agree on every write while they crash and change their quotas", async () => {
   const seen = new Set<string>();
   for (let seed = 1; seed <= 4; seed++) {
@@ -106,7 +148,8 @@ Deno.test("nodes agree on every write while they crash and change their quotas",
       const victim = random.chance(1, 2) ? await cluster.leader() : anyNode();
       await restart(cluster, victim, random.between(3_000, 15_000));
     }
-    await untilQuota(cluster, Math.min(...cluster.quotaBytes.values()));
+    for (const id of cluster.ids) await restart(cluster, id, 3_000);
+    await untilQuota(cluster, 3_000);
     await cluster.converged();
     assert.equal(new Set(cluster.digests()).size, 1);
     assert.equal(new Set(cluster.ids.map((id) => cluster.node(id).state.usedBytes)).size, 1);
@@ -203,11 +246,8 @@ Deno.test("a member announces both quotas, and a new one needs room for data and
   await cluster.clock.until(() => state.keyQuotaBytes === 69 * MIB);
   const refusalOf = (bytes: number, keyBytes: number) => {
     const application = { ...APPLICATION, quota: { bytes, keyBytes } };
-    return checkQuota(
-      state,
-      "n2",
-      valueOf(decodeMemberRpc(encodeMemberRpc(application))) as Application,
-    );
+    const { quota } = valueOf(decodeMemberRpc(encodeMemberRpc(application))) as Application;
+    return lackOfRoom(state, "n2", quota);
   };
   assert.equal(refusalOf(10_000, 670), null);
   assert.match(refusalOf(5_000, 670) ?? "", /of data, .* give it a larger disk/);

@@ -26,6 +26,8 @@ export type Pod = {
   disk: SimDisk;
   key: Uint8Array;
   secret: string;
+  /** Whether it is started with too little room for any data. */
+  isTooSmall?: boolean;
   /** Whether DNS has its address. */
   isListed: boolean;
   process?: { readonly host: SimHost; readonly autopilot: Autopilot; stop(): void } | undefined;
@@ -260,6 +262,6 @@ function locationOf({ address: host }: Pod) {
 }
 
 /** They differ, but so little that each replica may join a full cluster. */
-function quotaOf({ name }: Pod): number {
-  return 300_000 + 1_000 * Number(name.at(-1));
+function quotaOf({ name, isTooSmall }: Pod): number {
+  return isTooSmall ? 1 : 300_000 + 1_000 * Number(name.at(-1));
 }

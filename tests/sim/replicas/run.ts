@@ -62,6 +62,7 @@ class Run {
       await this.#settle();
     }
     await this.#until("the quota refuses a write", () => this.#quota.refusals > 0);
+    await this.#shrink();
     await this.#loseMajority();
   }
 
@@ -135,6 +136,26 @@ class Run {
       fleet.kill(pod);
       pod.address = isSwap ? old[(at + 1) % old.length] as string : fleet.newAddress();
     });
+  }
+
+  /** A replica that restarts with too little room serves no clients, and limits no other. */
+  async #shrink(): Promise<void> {
+    const fleet = this.#fleet;
+    const pod = this.#pick(this.#wanted);
+    this.#note(`${pod.name} becomes too small`);
+    pod.isTooSmall = true;
+    fleet.kill(pod);
+    await this.#storm(fleet.random.below(4_000));
+    this.#calm();
+    await this.#until(
+      "the small replica serves no clients",
+      () => /has room for/.test(pod.node?.metrics().status.outage?.reason ?? ""),
+    );
+    await this.#pass(2_000);
+    assert.ok(this.#wanted.every(({ node }) => node?.state.quotaBytes !== 1), "its quota applies");
+    pod.isTooSmall = false;
+    fleet.kill(pod);
+    await this.#settle();
   }
 
   /** All volumes but that of one initial member are lost, while that one is down or not. */
