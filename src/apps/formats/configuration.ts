@@ -6,20 +6,16 @@ import {
   CommandError,
   concat,
   decodeTextFile,
-  latin1Text,
   limits,
   printedKey,
   usageError,
   utf8,
 } from "../../base/mod.ts";
 import {
-  isPlainScalar,
   keptType,
   kindOf,
   QUOTED_TYPE,
   type StrictKind,
-  STRING_TYPE,
-  TEXT_TYPE,
   type TypedBytes,
   typeMismatchText,
 } from "../../model/mod.ts";
@@ -34,6 +30,7 @@ import { needsParts } from "./import_store.ts";
 import { wrongKeyLength } from "./item_line.ts";
 import type { Losses } from "./losses.ts";
 import { exportsAlike, readNested, TREE_FORMATS, writeNested } from "./nested.ts";
+import { stringOver, VERSION } from "./string_over.ts";
 import { type FileOptions, FormatError, type TreeFormat } from "./tree.ts";
 import { variableValue } from "./variable_value.ts";
 import type { App } from "../common/mod.ts";
@@ -46,9 +43,6 @@ const PASTED = [
   [/[\u200b\u2060\ufeff]/, "an invisible character"],
   [/[‘’“”„]/, "typographic quotes"],
 ] as const;
-
-/** A version such as 1.10 loses a digit as a number. 30.0 does not count, as its zero means nothing. */
-const VERSION = /^\d+\.\d*[1-9]0+$/;
 
 export type ReadOptions = Omit<FileOptions, "lose"> & {
   /** Undefined: standard input. */
@@ -134,21 +128,6 @@ export function retyped(stored: TypedBytes, item: SourceItem): TypedBytes {
     ? 'write "" in place of that null, in the file that has it'
     : "correct it, or change the type with keva put --content-type";
   throw mismatch(item, type.error, advice);
-}
-
-/** A string in place of a stored value. Programs go on reading that key as they did. */
-function stringOver(stored: TypedBytes, item: SourceItem, losses: Losses): TypedBytes {
-  if (stored.contentType === STRING_TYPE || kindOf(stored) === "string") {
-    return { ...item, contentType: STRING_TYPE };
-  }
-  if (!isPlainScalar(stored)) return item;
-  // It may be a counter or a flag, which an edited export has in quotes.
-  if (!VERSION.test(latin1Text(item.value))) return { ...item, contentType: TEXT_TYPE };
-  losses.add(
-    `${item.place}: ${printedKey(item.key)} would become a string, which programs cannot read as ` +
-      "JSON any more; add --lossy for a version, or drop the last zero of a number",
-  );
-  return item;
 }
 
 /** In YAML, a mistyped `flase` is a string, so only quotes name that type. */

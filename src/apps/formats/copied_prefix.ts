@@ -1,31 +1,47 @@
-/** The keys under another prefix as the source of an import, with their exact values and types. */
+/** The keys under another prefix as the source of an import, with their values and types. */
 
-import { bytesText, CommandError, concat, limits, printedKey, usageError } from "../../base/mod.ts";
+import {
+  bytesEqual,
+  bytesText,
+  CommandError,
+  concat,
+  fromUtf8,
+  limits,
+  printedKey,
+  usageError,
+} from "../../base/mod.ts";
 import {
   isLockKey,
   isPlainScalar,
   isPlainType,
   kindOf,
+  QUOTED_TYPE,
   STRING_TYPE,
   type TypedBytes,
 } from "../../model/mod.ts";
 import type { KevaClient } from "../../client/mod.ts";
 import { failIfPartial } from "../common/mod.ts";
+import { nameUnder } from "./entry.ts";
+import { foldersOf } from "./folders.ts";
 import { type ImportSource, kindChangeOf, type SourceItem } from "./import_changes.ts";
 import { wrongKeyLength } from "./item_line.ts";
 import type { Losses } from "./losses.ts";
+import { stringOver } from "./string_over.ts";
+import { variableValue } from "./variable_value.ts";
+import { droppedMember, hasAllOf, nullsValueOf } from "./whole_mappings.ts";
 
 type CopyOptions = {
   readonly from: Uint8Array;
   readonly prefix: Uint8Array;
   readonly losses: Losses;
   readonly prune?: true | undefined;
+  readonly numberedLists?: true | undefined;
 };
 
 /** Reads all keys but locks at one revision. Throws {@link CommandError}. */
 export async function readCopiedPrefix(
   client: KevaClient,
-  { from, prefix, losses, prune }: CopyOptions,
+  { from, prefix, losses, prune, numberedLists }: CopyOptions,
 ): Promise<ImportSource> {
   // A second copy would contain the first, and pruning would delete the source.
   if (from.every((byte, at) => at >= prefix.length || byte === prefix[at])) {
@@ -52,28 +68,72 @@ export async function readCopiedPrefix(
       throw new CommandError(`there is more than ${most}; copy a longer prefix`);
     }
   }
+  // The first slash makes the prefix a folder too, as it may be a list.
+  const pathOf = (key: Uint8Array) => `/${nameUnder(prefix, key)}`;
+  const lists = numberedFolders(items.map(({ key }) => pathOf(key)));
   return {
     items,
     replacementOf(stored, item) {
-      // Stricter than for a file, in which the user would see a quoted false or an empty password.
-      const change = kindChangeOf(stored, item) ?? parsingChangeOf(stored, item);
-      if (change) losses.add(`${item.place}: ${printedKey(item.key)} would change from ${change}`);
-      return item;
+      if (!prune && hasAllOf(stored, item)) return stored;
+      const loss = lossOf(stored, item, { prune });
+      if (loss) losses.add(`${item.place}: ${printedKey(item.key)} would ${loss}`);
+      if (!areStringsReadOtherwise(stored, item)) return item;
+      const value = variableValue(item);
+      if (bytesEqual(value, variableValue(stored))) return stored;
+      return stringOver(stored, { ...item, value, contentType: QUOTED_TYPE }, losses);
     },
     // Also without --prune, so that the copy fails unless it can compare with every stored key.
-    prunes: () => prune === true,
+    prunes(key) {
+      const isInList = foldersOf(pathOf(key)).some((one) => lists.has(one));
+      if (prune || !isInList || numberedLists) return prune === true || isInList;
+      // Keys do not show whether their numbers are places in a list, or names, as those of shards.
+      losses.add(
+        `${printedKey(key)} would stay, although its copied list lacks it; ` +
+          "add --numbered-lists to replace lists as a whole",
+      );
+      return false;
+    },
   };
 }
 
-/** How `json()` would read a string differently, although it stays a string in exports. */
-function parsingChangeOf(stored: TypedBytes, next: TypedBytes): string | undefined {
+/** Stricter than for a file, in which the user would see a quoted false or an empty password. */
+function lossOf(
+  stored: TypedBytes,
+  next: TypedBytes,
+  { prune }: Pick<CopyOptions, "prune">,
+): string | undefined {
+  const change = kindChangeOf(stored, next);
+  if (change) return `change from ${change}`;
+  if (nullsValueOf(stored, next)) return "get null in place of one of its values";
+  const member = prune ? undefined : droppedMember(stored, next);
+  return member === undefined ? undefined : `lose its member ${JSON.stringify(member)}`;
+}
+
+/** The folders whose children are named 0, 1 and so on, and nothing else. */
+function numberedFolders(names: readonly string[]): Set<string> {
+  const children = new Map<string, Set<string>>();
+  for (const name of names) {
+    for (const folder of foldersOf(name)) {
+      const [child = ""] = name.slice(folder.length + 1).split("/", 1);
+      children.getOrInsert(folder, new Set()).add(child);
+    }
+  }
+  const isNumbered = (all: Set<string>) => all.keys().every((_, at) => all.has(String(at)));
+  return new Set(children.entries().flatMap(([folder, all]) => isNumbered(all) ? [folder] : []));
+}
+
+/** Whether both are strings, but `json()` or `text()` would read them in different ways. */
+function areStringsReadOtherwise(stored: TypedBytes, next: TypedBytes): boolean {
   const [from, to] = [stored, next].map(readingOf);
   // A key of plain text keeps its reading if it gets other plain text.
   const arePlain = [stored, next].every(({ contentType }) => isPlainType(contentType));
-  return from === to || arePlain || kindOf(stored) === "null" ? undefined : `${from} to ${to}`;
+  return from !== undefined && to !== undefined && from !== to && !arePlain;
 }
 
-function readingOf(item: TypedBytes): string {
-  if (item.contentType === STRING_TYPE || kindOf(item) === "string") return "a string of JSON";
-  return isPlainScalar(item) ? "plain text that json() parses" : "text that json() refuses";
+/** How `json()` reads a string. Undefined for other kinds, and for files. */
+function readingOf(item: TypedBytes): "string" | "parsed" | "refused" | undefined {
+  if (item.contentType === STRING_TYPE || kindOf(item) === "string") return "string";
+  if (isPlainScalar(item)) return "parsed";
+  const isText = item.contentType === QUOTED_TYPE || isPlainType(item.contentType);
+  return isText && fromUtf8(item.value).ok ? "refused" : undefined;
 }

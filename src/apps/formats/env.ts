@@ -50,11 +50,15 @@ export function readEnv(text: string, lose: LoseInLine): Entry[] {
       throw new FormatError(line, "it is not NAME=VALUE; correct it, or put # before it");
     }
     const isQuoted = /["'`]/.test(text[at] ?? "");
+    const rest = isQuoted ? "" : `${space}${take(REST_OF_LINE)?.[1]}`;
     const written = isQuoted
       ? QUOTED_VALUES.values().map(take).find((match) => match !== null)?.[1]
-      : `${space}${take(REST_OF_LINE)?.[1]}`.replace(/[ \t]#[^]*/, "").trim();
+      : rest.replace(/[ \t]#[^]*/, "").trim();
     if (written === undefined) {
       throw new FormatError(line, `the value of ${name} does not end with its closing quote`);
+    }
+    if (!isQuoted && hasOpenQuote(written) && !hasOpenQuote(rest)) {
+      lose(line, `${name} would be cut at a # that is between quotes; put it in single quotes`);
     }
     const value = valueOf(written, (what) => lose(line, `${name} ${what}`));
     if (needsEscapes(value)) lose(line, `${name} ${ESCAPES_DIFFER}`);
@@ -63,6 +67,10 @@ export function readEnv(text: string, lose: LoseInLine): Entry[] {
     entries.set(name, { name, value: utf8(value), contentType: TEXT_TYPE, line });
   }
   return [...entries.values()];
+}
+
+function hasOpenQuote(text: string): boolean {
+  return text.split('"').length % 2 === 0;
 }
 
 function renamedText(name: string): string {

@@ -11,16 +11,19 @@ import { foldersOf } from "./folders.ts";
 /** A prefix with more keys is not the configuration of one program, and its rest is not searched. */
 const KEYS_MAX = 10_000;
 
+/** The usual ones: the default, and that of .NET. */
+const SEPARATORS = ["_", "__"];
+
 const ONE_VARIABLE =
   "become one variable, which keva run refuses; delete the former, or with --prune all keys that the import lacks";
 const OTHER_CASE =
-  "differ only in letter case, so programs would keep the old value; write the name in capitals, or " +
-  "start the programs with keva run --uppercase, and delete the former";
+  "differ only in letter case, so programs would keep the old value; write the name as it is " +
+  "stored, or delete the former (keva run --uppercase passes all names in capitals)";
 const FLATTENED =
   "are one variable, but live objects and other readers would lose the former; edit an export as YAML or JSON instead";
 const LOST_VARIABLE =
-  "differ in letter case, so programs would lose that variable; write the name in capitals, or " +
-  "start the programs with keva run --uppercase, and add --lossy";
+  "differ in letter case, so programs would lose the former; write the name as it is stored, or " +
+  "add --lossy (keva run --uppercase passes all names in capitals)";
 
 /**
  * One sentence for each stored key that cannot be nested with a new one, or whose variable is that
@@ -47,9 +50,14 @@ export async function clashesOf(
   // Names with other signs, such as texts to translate, are not meant as variables.
   const isVariable = (key: Uint8Array) => /^[\w./-]+$/.test(nameOf(key));
   const named = added.map(({ key }) => key).filter(isVariable);
-  const variables = new Map(named.map((key) => [variableOf(key), key]));
+  const variablesOf = (key: Uint8Array) => SEPARATORS.map((one) => variableName(nameOf(key), one));
+  const variables = new Map(named.flatMap((key) => variablesOf(key).map((one) => [one, key])));
   // After a move from .env to YAML, `PORT` would outlast `port`.
   const capitals = new Map(named.map((key) => [variableOf(key).toUpperCase(), key]));
+  const rivalsOf = (key: Uint8Array) => ({
+    same: variablesOf(key).map((one) => variables.get(one)).find(Boolean),
+    alike: capitals.get(variableOf(key)) ?? variables.get(variableOf(key).toUpperCase()),
+  });
   const inSource = new Set([...changes, ...unchanged].map(({ key }) => nameOf(key)));
   const stored = await Array.fromAsync(client.list({ prefix, limit: KEYS_MAX })).catch((error) => {
     if (error instanceof KevaError && error.status === 403) return [];
@@ -59,14 +67,14 @@ export async function clashesOf(
   const add = (key: Uint8Array, other: Uint8Array, what: string) =>
     clashes.push(`${printedKey(key)} and the new ${printedKey(other)} ${what}`);
   for (const { key } of changes.filter(({ key, item }) => !item && isVariable(key))) {
-    const [same, alike] = [variables, capitals].map((one) => one.get(variableOf(key)));
+    const { same, alike } = rivalsOf(key);
     if (same && nameOf(key).includes("/") && !nameOf(same).includes("/")) add(key, same, FLATTENED);
     else if (!same && alike) add(key, alike, LOST_VARIABLE);
   }
   for (const { key, lease } of stored) {
     if (inSource.has(nameOf(key)) || isLockKey(key, lease)) continue;
     if (isVariable(key)) {
-      const [same, alike] = [variables, capitals].map((one) => one.get(variableOf(key)));
+      const { same, alike } = rivalsOf(key);
       if (same) add(key, same, ONE_VARIABLE);
       else if (alike) add(key, alike, OTHER_CASE);
     }

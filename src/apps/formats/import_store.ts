@@ -26,7 +26,7 @@ type StoreOptions = {
   readonly typeOf: (item: SourceItem) => string | undefined;
 };
 
-/** A check or a step in JSON, with the usual content types, but without its key and value. */
+/** A check or a step in JSON, without its key, value and content type. */
 const OPERATION_BYTES = 96;
 const PART = { changes: limits.operationsPerCommandMax, bytes: 768 * 1024 };
 
@@ -40,9 +40,9 @@ export function needsParts(why: string): CommandError {
 /** Throws {@link CommandError} if the difference does not fit into one transaction. */
 export function checkFitsOneRevision({ changes, unchanged }: Difference): void {
   const all: readonly Pick<Change, "key" | "item">[] = [...changes, ...unchanged];
-  const base64Bytes = ({ key, item }: typeof all[number]) =>
-    (key.length + (item?.value.length ?? 0)) * 4 / 3;
-  const bytes = all.reduce((sum, one) => sum + OPERATION_BYTES + base64Bytes(one), 0);
+  const sentBytes = ({ key, item }: typeof all[number]) =>
+    (key.length + (item?.value.length ?? 0)) * 4 / 3 + (item?.contentType.length ?? 0);
+  const bytes = all.reduce((sum, one) => sum + OPERATION_BYTES + sentBytes(one), 0);
   if (all.length > limits.transactionOperationsCeiling || bytes > limits.transactionBodyBytesMax) {
     throw needsParts(
       `the import concerns ${all.length} keys, and takes ${bytesText(bytes)} to send`,

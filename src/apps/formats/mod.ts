@@ -5,7 +5,6 @@
  * Invariants: what is accepted comes out with the same meaning. README.md has the rules.
  */
 
-export { readCopiedPrefix } from "./copied_prefix.ts";
 export { resolvePath } from "./directory.ts";
 export { dotnetId, dotnetVariables } from "./dotnet.ts";
 export { nameUnder } from "./entry.ts";
@@ -27,3 +26,4 @@ export { variableValue } from "./variable_value.ts";
 
 /** The parsers are large, so they are loaded only for configuration files. */
 export const loadConfiguration = () => import("./configuration.ts");
+export const loadCopiedPrefix = () => import("./copied_prefix.ts");

@@ -38,24 +38,33 @@ function lackedBy(after: Tree | undefined, before: Tree | undefined): string | u
  * the value may have been forgotten, or a variable of a template was not set.
  */
 export function omitsValueOf(stored: TypedBytes, next: Tree): boolean {
-  return omits(next, typedValue(stored)?.tree ?? { kind: "string", text: "" });
+  const isOmitted = (tree: Tree) => tree.kind === "literal" && tree.text === "";
+  return blanks(next, typedValue(stored)?.tree ?? { kind: "string", text: "" }, isOmitted);
 }
 
-function omits(after: Tree, before: Tree | undefined): boolean {
+/** Whether `next` has null at a place where `stored` has a value. */
+export function nullsValueOf(stored: TypedBytes, next: TypedBytes): boolean {
+  const after = typedValue(next)?.tree;
+  return after !== undefined && blanks(after, typedValue(stored)?.tree, isNull);
+}
+
+function blanks(after: Tree, before: Tree | undefined, isBlank: (tree: Tree) => boolean): boolean {
   if (after.kind === "list" && before?.kind === "list") {
-    return after.items.some((item, at) => omits(item, before.items[at]));
+    return after.items.some((item, at) => blanks(item, before.items[at], isBlank));
   }
   if (after.kind === "mapping" && before?.kind === "mapping") {
     return after.members.entries().some(([name, { value }]) =>
-      omits(value, before.members.get(name)?.value)
+      blanks(value, before.members.get(name)?.value, isBlank)
     );
   }
-  return after.kind === "literal" && after.text === "" && before !== undefined &&
-    membersOf(before)?.size !== 0;
+  return isBlank(after) && before !== undefined && membersOf(before)?.size !== 0;
+}
+
+function isNull(tree: Tree | undefined): boolean {
+  return tree?.kind === "literal" && literalOf(tree.text, "yaml")?.kind === "null";
 }
 
 /** Null counts as a mapping without members. */
 function membersOf(tree: Tree | undefined): Mapping["members"] | undefined {
-  const isNull = tree?.kind === "literal" && literalOf(tree.text, "yaml")?.kind === "null";
-  return isNull ? new Map() : tree?.kind === "mapping" ? tree.members : undefined;
+  return isNull(tree) ? new Map() : tree?.kind === "mapping" ? tree.members : undefined;
 }

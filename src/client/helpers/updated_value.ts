@@ -102,6 +102,7 @@ function spellsSameKind(text: string, item: Item): boolean {
 
 /** Whether a key keeps its type for this text. A counter in a key of text stays a counter. */
 function fitsType(text: string, { kind, item }: Decoded): boolean {
+  if (item.contentType === QUOTED_TYPE && isScalarJson(text)) return false;
   if (kind !== "text") return kind === "untyped";
   return typedJson(text, item.contentType) === undefined && !isJson(text);
 }

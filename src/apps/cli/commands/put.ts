@@ -1,7 +1,7 @@
 /** `keva put`: stores a value. */
 
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { fromUtf8, jsonFault, usageError } from "../../../base/mod.ts";
+import { fromUtf8, jsonFault, usageError, utf8 } from "../../../base/mod.ts";
 import { isJsonType } from "../../../model/mod.ts";
 import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
@@ -38,6 +38,8 @@ Examples:
 const LINE_END =
   "the value was stored with the line end of its input; to leave that out, write it " +
   "with printf %s, and if it is meant, pipe it to --file -";
+
+const BYTE_ORDER_MARK = utf8("\ufeff");
 
 export function putCommand(context: Context) {
   return clientCommand("put")
@@ -94,6 +96,9 @@ export function putCommand(context: Context) {
       // The line end is not dropped: a password from `echo` should lose it, but a public key needs it.
       const isMeant = options.file === "-" || isJsonType(contentType ?? "");
       if (!isMeant && hasStrayLineEnd(value)) warn(context, LINE_END);
+      if (typeof value !== "string" && BYTE_ORDER_MARK.every((byte, at) => value[at] === byte)) {
+        warn(context, "the value was stored with a byte order mark; save the file without one");
+      }
     });
 }
 

@@ -208,7 +208,7 @@ test("a move from .env to YAML leaves no old value under a name in capitals", as
   assert.match(stderr, /a.PORT and the new a.port differ only in letter case/);
   assert.deepEqual(await t.stored(), { "a/PORT": "1" });
   const pruned = await t.keva("import --prefix a/ --format yaml --prune", { stdin: "port: 2" });
-  assert.match(pruned.stderr, /would lose that variable.*--uppercase.*\n.*nothing was written/);
+  assert.match(pruned.stderr, /would lose the former.*--uppercase.*\n.*nothing was written/);
   await t.keva("import --prefix a/ --format yaml --prune --lossy", { stdin: "port: 2" });
   assert.deepEqual(await t.stored(), { "a/port": "2" });
   assert.equal((await t.keva("import --prefix a/ --format yaml", { stdin: "Port: x" })).exit, 0);

@@ -49,18 +49,63 @@ test("a copy changes the kind of a stored value only with --lossy", async (t) =>
   assert.deepEqual(await itemsOf(t, "b/"), await itemsOf(t, "a/"));
 });
 
-test("a copy changes only with --lossy whether programs parse a key", async (t) => {
-  await t.client.put("a/n", "5");
-  await t.keva("import --prefix b --format json", { stdin: '{"n": "5"}' });
-  await t.client.putJson("c/n", "many");
-  await t.client.update("d/n", () => "few");
-  for (const [from, to] of ["ab", "ba", "ac", "ca", "bc", "cb", "bd"]) {
-    const { stderr } = await t.keva(`import --from ${from} --prefix ${to}`);
-    assert.match(stderr, /would change from/, `${from} to ${to}`);
+test("programs read a string after a copy as they did before", async (t) => {
+  const writers = {
+    plain: (key: string, text: string) => t.client.put(key, text),
+    json: (key: string, text: string) => t.client.putJson(key, text),
+    quoted: (key: string, text: string) =>
+      t.keva(`import --prefix ${key.slice(0, -1)} --format json`, { stdin: `{"n": "${text}"}` }),
+  };
+  const readings = { plain: [6, "6"], json: ["6", "6"], quoted: ["refused", "6"] };
+  for (const [from, write] of Object.entries(writers)) {
+    await write(`${from}/n`, "6");
+    for (const to of Object.keys(writers).filter((one) => one !== from) as "plain"[]) {
+      const prefix = `${from}-${to}`;
+      await writers[to](`${prefix}/n`, "5");
+      assert.match((await t.keva(`import --from ${from} --prefix ${prefix}`)).stdout, /1 changed/);
+      const json = await t.client.getJson(`${prefix}/n`).then((one) => one?.value, () => "refused");
+      assert.deepEqual([json, (await t.client.get(`${prefix}/n`))?.text()], readings[to], prefix);
+      assert.match((await t.keva(`import --from ${from} --prefix ${prefix}`)).stdout, /1 unch/);
+    }
   }
-  assert.equal((await t.keva("import --from d --prefix c")).exit, 0);
-  await t.keva("import --from a --prefix b --lossy");
-  assert.equal(await t.client.update("b/n", (n = 0) => n + 1), 6);
+});
+
+test("a copy drops a part of a value only with --lossy", async (t) => {
+  const load = (prefix: string, stdin: string) =>
+    t.keva(`import --prefix ${prefix} --format yaml`, { stdin });
+  await load("a", "users:\n- name: ann\n  pw:\ntypes: {text/html: a}\nsame: {a/b: 1}");
+  await load("b", "users: [{name: ann, pw: x}]\ntypes: {text/html: b, text/css: c}");
+  await load("b", "same: {a/b: 1, c/d: 2}");
+  const before = await t.stored();
+  const { stderr } = await t.keva("import --from a --prefix b");
+  assert.match(stderr, /b.types would lose its member "text.css"\n.*b.users would get null/);
+  assert.deepEqual(await t.stored(), before);
+  assert.match((await t.keva("import --from a --prefix b --lossy")).stdout, /2 changed.*1 unch/);
+});
+
+test("a copy never mixes two numbered lists", async (t) => {
+  const load = (prefix: string, stdin: string) =>
+    t.keva(`import --prefix ${prefix} --format yaml --numbered-lists --lossy`, { stdin });
+  await load("a", 'servers: [{url: b}]\nports: {"80": x}');
+  await load("b", 'servers: [{url: a, weight: 9}, {url: b}]\nports: {"443": y}');
+  const before = await t.stored();
+  const { stderr } = await t.keva("import --from a --prefix b");
+  assert.match(stderr, /b.servers.0.weight would stay.*\n.*b.servers.1.url .* --numbered-lists/);
+  assert.match((await t.keva("import --from a/servers --prefix b/servers")).stderr, /would stay/);
+  assert.deepEqual(await t.stored(), before);
+  await t.keva("import --from a --prefix b --numbered-lists");
+  const keys = Object.keys(await t.stored()).filter((key) => key.startsWith("b/"));
+  assert.deepEqual(keys, ["b/ports/443", "b/ports/80", "b/servers/0/url"]);
+});
+
+test("a dry run refuses a copy that is too large with its content types", async (t) => {
+  const contentType = `text/plain; note=${"x".repeat(200)}`;
+  const lines = Array.from(
+    { length: 4_000 },
+    (_, at) => JSON.stringify({ key: `a/${at}`, value: "v".repeat(600), contentType }),
+  );
+  await t.keva("import", { stdin: lines.join("\n") });
+  assert.match((await t.keva("import --from a --prefix b --dry-run")).stderr, /--in-parts/);
 });
 
 test("a copy leaves out locks, and makes nothing permanent", async (t) => {

@@ -186,3 +186,34 @@ test("a variable that cannot fill a null is refused with advice that lasts", asy
   const { stderr } = await t.keva("import --prefix p --format env", { stdin: "PORT=1" });
   assert.match(stderr, /holds null.*; write "" in place of that null/);
 });
+
+test("an export as variables, imported again, replaces no key by another spelling", async (t) => {
+  await t.keva("import --prefix p --format yaml", { stdin: "port: 1\ndb: {pool: 20}" });
+  const before = await t.stored();
+  for (const stdin of ["port=1\nDB__POOL=21", "PORT=2"]) {
+    const [name] = /[A-Z_]+/.exec(stdin) ?? [];
+    for (const flags of ["", " --prune"]) {
+      const { stderr } = await t.keva(`import --prefix p --format env${flags}`, { stdin });
+      assert.match(stderr, new RegExp(`and the new p.${name} `));
+    }
+  }
+  assert.deepEqual(await t.stored(), before);
+});
+
+test("a value of .env is not cut between its quotes", async (t) => {
+  const load = (stdin: string) => t.keva("import --prefix p --format env", { stdin });
+  assert.match((await load('J={"color": "a #fff"}')).stderr, /line 1: J would be cut at a #/);
+  await load('J={"a": 1} # a "note"\nSIZE=5" # inches');
+  assert.deepEqual(await t.stored(), { "p/J": '{"a": 1}', "p/SIZE": '5"' });
+});
+
+test("update leaves an imported string readable", async (t) => {
+  await t.keva("import --prefix p --format json", { stdin: '{"list": "[1]"}' });
+  await t.client.update("p/list", () => "12");
+  assert.equal((await t.client.getJson("p/list"))?.value, "12");
+});
+
+test("put names a byte order mark, which nobody sees", async (t) => {
+  const { stderr } = await t.keva("put key --file -", { stdin: "\ufeffsecret" });
+  assert.match(stderr, /stored with a byte order mark/);
+});

@@ -15,9 +15,9 @@ import { connectAndName } from "../../connect/named_cluster.ts";
 import {
   ITEM_ENCODINGS,
   loadConfiguration,
+  loadCopiedPrefix,
   Losses,
   needsParts,
-  readCopiedPrefix,
 } from "../../../formats/mod.ts";
 import {
   checkNumberedLists,
@@ -54,7 +54,8 @@ only what differs is written. A file is stored at one revision; with more than $
 ${FILE_SIZE_MAX} it needs --in-parts. What parsers read differently is refused, unless you add --lossy.
 
 With --from in place of FILE, the keys under that prefix are copied with their types, except for
-locks. To replace a value by one of another kind, or to copy one that expires, add --lossy.
+locks. To replace a value by one of another kind, or to copy one that expires, add --lossy. With
+--numbered-lists, a folder with the keys 0, 1 and so on replaces the stored one as a whole.
 
 Without --prefix, FILE has items as "keva export" writes them: objects with key or key64, value or
 value64 (base64), contentType and expiresMs. The output of "keva list --values --json", "etcdctl get
@@ -89,7 +90,7 @@ export function importCommand(context: Context) {
     )
     .addOption(
       new Option("--from <prefix>", "copy the keys under this prefix, in place of FILE")
-        .conflicts(["file", "format", "document", "numberedLists", "hidden", "encoding"]),
+        .conflicts(["file", "format", "document", "hidden", "encoding"]),
     )
     .addOption(formatOption("the format of FILE, if its name does not show it"))
     .option(
@@ -214,6 +215,7 @@ async function importCopy(
 ): Promise<void> {
   const [from, prefix] = [prefixOf(options.from, options), targetOf(options.prefix, options)];
   const [cluster, losses] = [await connectAndName(context, options), new Losses()];
+  const { readCopiedPrefix } = await loadCopiedPrefix();
   const source = await readCopiedPrefix(cluster.client, { ...options, from, prefix, losses });
   if (source.items.length === 0) {
     throw new CommandError(`no key begins with ${printedKey(from)}, locks aside`);
