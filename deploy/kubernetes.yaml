@@ -60,7 +60,7 @@ metadata:
     app.kubernetes.io/name: keva
   # Tells the chart whether an upgrade replaces the pods.
   annotations:
-    keva/pod-checksum: "a181bb5eb3729728b98001fdeeea12c2f2a1f3d204e2006520d3a8ae076374a3"
+    keva/pod-checksum: "49d9d21428e18846e2cb4f02a97f99437cc8cfa4bfaf3a8eece88f30d700d556"
 spec:
   # At least --size, which stays as it is when you scale.
   replicas: 3
@@ -146,7 +146,7 @@ spec:
             failureThreshold: 2
           # An update deletes a pod even while another is down, and ignores the disruption budget. So
           # a deleted replica keeps voting while the others need it. It stops at once if it has no
-          # quorum anyway, if one or two voters can never spare it, or if no pod is left to serve.
+          # quorum anyway, if a cluster of size 1 has no third voter, or if no pod is left to serve.
           lifecycle:
             preStop:
               exec:
@@ -154,9 +154,10 @@ spec:
                   - sh
                   - -c
                   - |
+                      size=3
                       until said=$(keva drain --working-directory=/var/lib/keva/data --timeout=8 2>&1); do
-                        case $said in
-                          *" of "[12]" nodes "*) false ;;
+                        case $size:$said in
+                          1:*" of "[12]" nodes "*) false ;;
                           *"without keva-"*) getent hosts "keva-ready.$NAMESPACE.svc.cluster.local." ;;
                           *) false ;;
                         esac > /dev/null || { echo "$said" >&2; exit 1; }

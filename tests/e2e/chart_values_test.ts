@@ -52,6 +52,8 @@ testWith("chart: wrong values are refused by their name", [HELM], async () => {
     "storage.size=10GB": /storage.size/,
     "resources.limits.memory=null": /memory/,
     "resources.limits.memory=512m": /memory/,
+    "resources.limits.memory=255Mi": /needs at least 256Mi/,
+    "resources.limits.memory=0.25G": /needs at least 256Mi/,
     "spread.zones=true": /zones/,
     "backup.to=s3://b,backup.every=daily": /every/,
     "extraHosts={*.example.com}": /extraHosts/,

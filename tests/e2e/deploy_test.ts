@@ -154,10 +154,20 @@ async function updateWhileOneIsDown(engine: Engine, set: StatefulSet): Promise<v
   await set.end("kill", 0);
   const { container } = set.pod(2);
   const deleted = set.pod(2).delete();
-  await until("the hook to pause after a refused drain", () => {
-    assert.ok(container.process.isRunning, "keva-2 has stopped");
-    return container.exec(["pgrep", "-x", "sleep"]).catch(() => false);
-  });
+  let last = "";
+  const nextPause = async () => {
+    last = await until("the hook to pause after a refused drain", async () => {
+      assert.ok(container.process.isRunning, "keva-2 has stopped");
+      const pid = await container.exec(["pgrep", "-x", "sleep"]).catch(() => last);
+      return pid !== last && pid;
+    });
+  };
+  await nextPause();
+  // While a lost volume is replaced, there are only two voters.
+  await keva(engine, "member remove keva-0");
+  await set.loseVolumes(0);
+  await nextPause();
+  await nextPause();
   await keva(engine, "put greeting again");
   await set.start(0);
   assert.match(await deleted, /keva-2 is safe to stop/);
@@ -237,7 +247,7 @@ testWith("kubernetes.yaml: a cluster of two does not wait for a third pod", [
   inKubernetes("IPv4", async (engine) => {
     const set = new StatefulSet(
       engine,
-      JSON.parse(JSON.stringify(SET).replace("size=3", "size=1")),
+      JSON.parse(JSON.stringify(SET).replaceAll("size=3", "size=1")),
     );
     await set.start(0, 1);
     await set.ready();

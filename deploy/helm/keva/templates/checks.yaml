@@ -12,6 +12,12 @@
   {{- fail (printf "replicas is %d, but all %d initial members must run; raise it, or lower size if the cluster is new" $replicas $size) }}
 {{- end }}
 
+{{- $memory := .Values.resources.limits.memory }}
+{{- $unit := get (dict "M" 1e6 "Mi" 1048576 "G" 1e9 "Gi" 1073741824) (regexFind "[A-Za-z]+" $memory) }}
+{{- if and $unit (lt (mulf (regexFind "[0-9.]+" $memory) $unit) 268435456.0) }}
+  {{- fail (printf "resources.limits.memory is %s, but a node needs at least 256Mi; raise it" $memory) }}
+{{- end }}
+
 {{- range $key, $value := .Values.backup }}
   {{- if and $value (not $.Values.backup.to) }}
     {{- fail (printf "backup.%s is set, but there would be no backups; set backup.to" $key) }}

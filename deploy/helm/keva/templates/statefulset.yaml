@@ -165,7 +165,7 @@ spec:
             failureThreshold: 2
           # An update deletes a pod even while another is down, and ignores the disruption budget. So
           # a deleted replica keeps voting while the others need it. It stops at once if it has no
-          # quorum anyway, if one or two voters can never spare it, or if no pod is left to serve.
+          # quorum anyway, if a cluster of size 1 has no third voter, or if no pod is left to serve.
           lifecycle:
             preStop:
               exec:
@@ -173,9 +173,10 @@ spec:
                   - sh
                   - -c
                   - |
+                      size={{ int .Values.size }}
                       until said=$(keva drain --working-directory=/var/lib/keva/data --timeout=8 2>&1); do
-                        case $said in
-                          *" of "[12]" nodes "*) false ;;
+                        case $size:$said in
+                          1:*" of "[12]" nodes "*) false ;;
                           *"without {{ $name }}-"*) getent hosts "{{ $name }}-ready.$NAMESPACE.svc.{{ .Values.clusterDomain }}." ;;
                           *) false ;;
                         esac > /dev/null || { echo "$said" >&2; exit 1; }
