@@ -70,3 +70,53 @@ clusterTest(
     );
   },
 );
+
+clusterTest(
+  "in the least memory, the longest values reach many watchers at once, whatever their bytes",
+  { nodes: 1, settings: `[storage]\nmemory_bytes = ${256 * MIB}\n` },
+  async ({ cluster }) => {
+    await cluster.start();
+    const url = `http://${cluster.node("n1").endpoint}`;
+    const put = (key: string, body: string) =>
+      fetch(`${url}/v1/storage/key/${key}`, { method: "PUT", body }).then((one) => one.text());
+    const watchers = {
+      events: (key: string) => fetch(`${url}/v1/storage/watch?prefix=${key}`),
+      gateway: (key: string) =>
+        fetch(`${url}/v3/watch`, {
+          method: "POST",
+          body: JSON.stringify({ create_request: { key: btoa(key), prev_kv: true } }),
+        }),
+    };
+    const values = ["a".repeat(1_500_000), "я".repeat(750_000), "\0".repeat(1_500_000)];
+    for (const [name, watch] of Object.entries(watchers)) {
+      for (const [at, value] of values.entries()) {
+        const key = `${name}${at}`;
+        await put(key, value);
+        const streams = await Promise.all(Array.from({ length: 30 }, () => watch(key).then(begun)));
+        await Promise.all([put(key, value), ...streams.map(readLongLine)]);
+      }
+    }
+    const { revision } =
+      await (await fetch(`${url}/v1/storage/txn`, { method: "POST", body: "{}" }))
+        .json();
+    await put("events2", "\x01".repeat(1_500_000));
+    const diff = await fetch(`${url}/v1/history/diff?prefix=events2&values=true&since=${revision}`);
+    assert.ok((await diff.text()).length > 18_000_000);
+  },
+);
+
+/** The first message of a watch says that it exists. */
+async function begun({ body }: Response): Promise<AsyncIterable<Uint8Array>> {
+  const chunks = (body as ReadableStream<Uint8Array>).values();
+  await chunks.next();
+  return chunks;
+}
+
+async function readLongLine(chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  let bytes = 0;
+  for await (const chunk of chunks) {
+    bytes += chunk.length;
+    if (bytes > MIB && chunk.at(-1) === 0x0a) return;
+  }
+  assert.fail(`a watch has ended after ${bytes} bytes`);
+}

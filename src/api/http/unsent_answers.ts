@@ -27,6 +27,7 @@ export class UnsentAnswers {
   readonly pool: Pool;
   readonly #clock: Pick<Clock, "now">;
   #counted = new Map<UnsentAnswer, Counted>();
+  #longest: Counted | undefined;
   readonly #renewal = new Renewal();
   /** The answers of each account, beginning with the one that has been unread for the longest time. */
   readonly #byAccount = new Map<Account, Set<Counted>>();
@@ -39,6 +40,7 @@ export class UnsentAnswers {
   /**
    * Sets the bytes that an answer holds. Short answers wait for no room, so a flood of them can take
    * the whole share. The largest account then loses those that have been unread for the longest time.
+   * The longest answer does not count for this, because it may exceed the share on its own.
    */
   count(answer: UnsentAnswer, bytes: number): void {
     const { pool } = this;
@@ -48,7 +50,9 @@ export class UnsentAnswers {
     counted.bytes = bytes;
     pool.add(counted.account, more);
     if (bytes === 0) this.#remove(counted);
-    while (more > 0 && pool.used > ANSWERS_MULTIPLE_MAX * pool.max) {
+    else if (bytes > (this.#longest?.bytes ?? 0)) this.#longest = counted;
+    const shareBytes = ANSWERS_MULTIPLE_MAX * pool.max;
+    while (more > 0 && pool.used - Math.min(this.#longest?.bytes ?? 0, shareBytes) > shareBytes) {
       const oldest = this.#longestUnread(pool.largest() as Account);
       if (oldest === undefined) return; // All answers of that account wait for the disk.
       this.#drop(oldest.answer);
@@ -92,6 +96,7 @@ export class UnsentAnswers {
   #remove(counted: Counted): void {
     const own = this.#byAccount.get(counted.account) as Set<Counted>;
     this.#counted.delete(counted.answer);
+    if (counted === this.#longest) this.#longest = undefined;
     if (own.delete(counted) && own.size === 0) this.#byAccount.delete(counted.account);
   }
 

@@ -9,15 +9,16 @@
  * it receives them starts again from the beginning.
  */
 
-import { EMPTY, err, ok } from "../../base/mod.ts";
-import type {
-  Caller,
-  Cursor,
-  Service,
-  ServiceError,
-  Watch,
-  WatchEvent,
-  WatchRequest,
+import { EMPTY, err, limits, ok } from "../../base/mod.ts";
+import {
+  type Caller,
+  type Cursor,
+  ENCODED_VALUE_FACTOR,
+  type Service,
+  type ServiceError,
+  type Watch,
+  type WatchEvent,
+  type WatchRequest,
 } from "../service/mod.ts";
 import { Accept } from "../http/accept.ts";
 import { defineRoute, mapOk, type Parsed } from "../http/define_route.ts";
@@ -178,7 +179,7 @@ class EventStream implements ResponseStream {
     }
     const events = await this.#watch.next();
     if (events === null) return null;
-    const bytes = await this.#encode(events);
+    const bytes = await this.#encodeInRoom(events);
     return this.#ended ? null : bytes;
   }
 
@@ -212,6 +213,16 @@ class EventStream implements ResponseStream {
     if (after !== undefined) return null;
     const { revision } = this;
     return { kind: initial ? "reset" : "progress", revision };
+  }
+
+  /** Long events are encoded over several turns, in which other watches must not take their room. */
+  #encodeInRoom(events: readonly WatchEvent[]): Promise<Uint8Array> {
+    const { service, caller } = this.#options;
+    let bytes = 0;
+    for (const event of events) if (event.kind === "put") bytes += event.item.value.length;
+    const encoded = this.#encode(events);
+    if (bytes < limits.longReadBytes) return encoded;
+    return service.turnsOf(caller).awaitDisk(encoded, ENCODED_VALUE_FACTOR * bytes);
   }
 
   async #encode(events: readonly WatchEvent[]): Promise<Uint8Array> {

@@ -58,6 +58,7 @@ export type CommandsOptions = {
   readonly access?: Access | undefined;
   /** The timeout of requests that specify none. */
   readonly requestTimeoutMs?: number;
+  readonly valueBytesMax?: number;
 };
 
 export type ExecutedCommand = {
@@ -89,7 +90,7 @@ export class Commands {
   constructor(options: CommandsOptions) {
     const { replica, clock, access = openAccess, requestTimeoutMs = limits.requestTimeoutMs } =
       options;
-    this.scheduler = new Scheduler(clock, replica.budget.unsentBytesMax);
+    this.scheduler = new Scheduler(clock, replica.budget.unsentBytesMax, options.valueBytesMax);
     this.writes = new WriteQueue(clock, this.scheduler, replica.budget.writeBytesMax);
     this.#access = access;
     this.#replica = replica;

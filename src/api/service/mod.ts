@@ -31,7 +31,13 @@ export type {
 } from "../../state/kv/mod.ts";
 export { itemVersionOrRevision, UnreadableError } from "../../state/kv/mod.ts";
 export type { Action } from "../../model/access/mod.ts";
-export { NEARLY_FULL, type Pauser, type Scheduler, type Turns } from "./sharing/scheduler.ts";
+export {
+  ENCODED_VALUE_FACTOR,
+  NEARLY_FULL,
+  type Pauser,
+  type Scheduler,
+  type Turns,
+} from "./sharing/scheduler.ts";
 export { EndingCredentials } from "./auth/ending_credentials.ts";
 export { fullestPrefixes, poolStatus, prefixQuotaView } from "./sharing/usage.ts";
 export {

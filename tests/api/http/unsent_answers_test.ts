@@ -23,10 +23,20 @@ Deno.test("at twice the limit, the answer that has been unread for the longest t
   const { answers, dropped, add } = setUp();
   add("modest", 5);
   const [oldest, unread] = [add("greedy", 80), add("greedy", 80)];
+  add("greedy", 80);
   answers.noteProgress(oldest);
   assert.deepEqual(dropped, []);
   add("greedy", 80);
   assert.deepEqual(dropped, [unread]);
+});
+
+Deno.test("one answer may be longer than twice the limit, but not four times", () => {
+  const { answers, dropped, add } = setUp();
+  const long = add("ann", 300);
+  add("ann", 5);
+  assert.deepEqual(dropped, []);
+  answers.count(long, 400);
+  assert.deepEqual(dropped, [long]);
 });
 
 Deno.test("near the limit, the largest caller loses only answers that it does not read", async () => {

@@ -32,8 +32,11 @@ export type Turns = {
   readonly wake: (resume: () => void, isLong?: boolean) => void;
   /** Calls `resume` when a write whose result may be long has its turn. */
   readonly beginLongWrite: (resume: () => void) => void;
-  /** Waits for `read`, which will bring about `bytes` of an answer into memory. */
-  readonly awaitDisk: <T>(read: Promise<T>, bytes: number) => Promise<T>;
+  /**
+   * Waits for `read`, which will bring about `bytes` of an answer into memory. Without `bytes`, that
+   * may be the longest event of a watch.
+   */
+  readonly awaitDisk: <T>(read: Promise<T>, bytes?: number) => Promise<T>;
   /** Takes a function that was passed to `wake` or `beginLongWrite` out of its queue. */
   readonly forget: (resume: () => void) => void;
 };
@@ -85,6 +88,8 @@ const ROOM = {
 };
 /** While the answers that are being sent hold less of the pool, waiting for them frees too little. */
 const SENDING_SHARE_MIN = 1 / 4;
+/** A value and its encoded form: base64 with its predecessor, or text with JSON's escapes. */
+export const ENCODED_VALUE_FACTOR = 4;
 const QUEUES = 7;
 const IDLE_QUEUES_MIN = 256;
 
@@ -167,6 +172,7 @@ export class Scheduler {
   /** The answers that wait for the disk or for their clients. Near its limit, long work waits. */
   readonly answers: Pool;
   readonly #clock: Clock;
+  readonly #eventBytesMax: number;
   readonly #ofCallers = new Map<Account, AccountQueues>();
   /** Public requests queue separately, so that other requests from an address delay no probe. */
   readonly #ofStrangers = new Map<Account, AccountQueues>();
@@ -183,9 +189,10 @@ export class Scheduler {
   #isSliceOver = false;
   #sweepAtSize = IDLE_QUEUES_MIN;
 
-  constructor(clock: Clock, answerBytesMax: number) {
+  constructor(clock: Clock, answerBytesMax: number, valueBytesMax: number = limits.valueBytesMax) {
     this.answers = new Pool("answers", answerBytesMax);
     this.#clock = clock;
+    this.#eventBytesMax = ENCODED_VALUE_FACTOR * valueBytesMax;
     this.#throttle = new Throttle(clock, () => void this.#run());
   }
 
@@ -215,7 +222,7 @@ export class Scheduler {
       },
       wake: (resume, isLong) => this.#enqueue(account, isLong ? "longEvents" : "watches", resume),
       beginLongWrite: (resume) => this.#enqueue(account, "longWrites", resume),
-      awaitDisk: (read, bytes) => this.#awaitDisk(account, read, bytes),
+      awaitDisk: (read, bytes = this.#eventBytesMax) => this.#awaitDisk(account, read, bytes),
       forget: (resume) => {
         const queues = this.#ofCallers.get(account);
         queues?.watches.delete(resume);
@@ -274,7 +281,8 @@ export class Scheduler {
     } finally {
       queues.onDisk--;
       this.answers.add(account, -bytes);
-      if (!queues.isEmpty) void this.#run();
+      // The caller counts what it has read before the next one may take that room.
+      if (!queues.isEmpty) void endOfTurn(this.#clock).then(() => this.#run());
     }
   }
 

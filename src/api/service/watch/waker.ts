@@ -11,9 +11,6 @@ import type { Cursor } from "../../../state/kv/mod.ts";
 import type { Replica } from "../../../node/mod.ts";
 import type { Turns } from "../sharing/scheduler.ts";
 
-/** The assumed size of long events, because the real one is known only when they have been read. */
-const LONG_EVENTS_BYTES = 1024 * 1024;
-
 export type WakerOptions = {
   readonly replica: Pick<Replica, "state" | "advances">;
   /** Notifies its listeners when callers may be allowed to see other keys. */
@@ -154,9 +151,9 @@ export class Waiter {
     return new Promise((resolve) => this.#turns.wake(this.#queued = resolve, isLong));
   }
 
-  /** Waits for events that this turn has begun to read. */
+  /** Waits for events that this turn has begun to read. Their size is known only afterwards. */
   awaitDisk<T>(read: Promise<T>): Promise<T> {
-    return this.#turns.awaitDisk(read, this.#hasLongTurn ? LONG_EVENTS_BYTES : 0);
+    return this.#hasLongTurn ? this.#turns.awaitDisk(read) : this.#turns.awaitDisk(read, 0);
   }
 
   /** Schedules the pending `wait` to resolve. It does nothing if no `wait` is pending. */
