@@ -202,8 +202,13 @@ export class NodeMetricsCollector {
       ...(registry.storedRevision > 0 && { bookRevision: registry.storedRevision }),
       linked: members.ids.filter((id) => links.isConnected(id)),
       ...(unheard.length > 0 && { unheard }),
-      ...(outage !== null &&
-        { outage: { reason: outage.reason, isPlanned: serving.isOutagePlanned } }),
+      ...(outage !== null && {
+        outage: {
+          reason: outage.reason,
+          isPlanned: serving.isOutagePlanned,
+          ...serving.verdict.outage === "tooSmall" && { isVoting: true as const },
+        },
+      }),
       ...(wrongData !== null && { wrongData }),
       ...(damage !== undefined && { damage }),
     };

@@ -191,7 +191,7 @@ const TABLE = {
   overloaded: row(503, "The node has too much to do", RETRY),
   leaderChanged: row(503, "Leadership changed meanwhile", RETRY),
   timeout: row(503, "The cluster did not answer in time", RETRY),
-  joining: row(503, "The node does not have the data yet", "Send the request to another node."),
+  joining: row(503, "The node cannot serve clients yet", "Send the request to another node."),
   stopping: row(503, "The node is shutting down", "Send the request to another node."),
   dataWrong: row(503, "The data of this node is wrong", "Send the request to another node."),
   diskFull: row(

@@ -20,7 +20,9 @@ export class ClusterHealthView {
     this.leader = leaderAmong(members);
     this.voters = members.filter(({ isVoter }) => isVoter);
     this.majority = Math.floor(this.voters.length / 2) + 1;
-    this.failed = this.voters.filter((one) => !["healthy", "planned"].includes(this.stateOf(one)));
+    this.failed = this.voters.filter((one) =>
+      !["healthy", "planned"].includes(this.stateOf(asVoter(one)))
+    );
     // A voter stores no writes until it has received its snapshot.
     const storing = this.voters.filter((one) =>
       !this.failed.includes(one) && one.status?.incomingSnapshot === undefined
@@ -78,6 +80,13 @@ export class ClusterHealthView {
     // A member that is silent although the answering node has a link with it is frozen, not up.
     return !reachable && linked.length > 0 && !linked.some(({ id }) => id === this.answeredBy);
   }
+}
+
+/** The member without an outage that concerns only its clients. */
+function asVoter(member: Member): Member {
+  if (member.status?.outage?.isVoting !== true) return member;
+  const { outage: _, ...status } = member.status;
+  return { ...member, status };
 }
 
 /** Whether `from` has connected to `to`. Undefined if neither says so. */

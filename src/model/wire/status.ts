@@ -49,7 +49,12 @@ export type NodeStatus = {
   /** On the leader: the members that have not answered for an election timeout, if any. */
   readonly unheard?: readonly string[];
   /** Why the node serves no clients. `isPlanned` is true if it is drained, joining or leaving. */
-  readonly outage?: { readonly reason: string; readonly isPlanned: boolean };
+  readonly outage?: {
+    readonly reason: string;
+    readonly isPlanned: boolean;
+    /** The node still stores and confirms writes. */
+    readonly isVoting?: true;
+  };
   /**
    * The last time that this node's data differed from the majority's, if ever since its start. The
    * node serves no clients until its data has been replaced.

@@ -92,7 +92,7 @@ export function lackOfRoom(
   }
   if (keyBytes >= Math.min(usedKeyBytes, keyQuotaBytes * SIZE_TOLERANCE)) return null;
   return `${name} has room for ${bytesText(keyBytes)} of keys, but the cluster has ` +
-    `${bytesText(usedKeyBytes)}; give it more memory`;
+    `${bytesText(usedKeyBytes)}; give it more memory, and raise storage.memory_bytes if it is set`;
 }
 
 /**

@@ -535,3 +535,9 @@ Deno.test("diagnose: writes are not called lost before the backup store was chec
   const [finding] = diagnose(clusterOf(everywhere({ backup }))).findings;
   assert.match(finding?.problem ?? "", /may be in no backup/);
 });
+
+Deno.test("diagnose: a node that only refuses clients counts towards the majority", () => {
+  const outage = { reason: "why", isPlanned: false, isVoting: true } as const;
+  const { failed, tolerates, findings } = diagnose(clusterOf({ n2: { outage } }));
+  assert.deepEqual([failed, tolerates, findings.map(({ kind }) => kind)], [[], 1, ["outage"]]);
+});

@@ -106,6 +106,7 @@ Deno.test("a node that restarts too small serves no clients, and the others take
     await cluster.start(small);
     await cluster.clock.advance(20_000);
     assert.match(outageOf(cluster, small), /has room for 9.47 KiB of data, but the cluster has/);
+    assert.equal(cluster.node(small).metrics().status.outage?.isVoting, true);
     assert.equal(cluster.logged.get(small)?.filter((line) => /has room for/.test(line)).length, 1);
     assert.equal(valueOf(await cluster.put(other, "new", VALUE)).kind, "writeApplied");
 
