@@ -12,7 +12,6 @@ import {
 } from "../../base/mod.ts";
 import {
   isLockKey,
-  isPlainScalar,
   isPlainType,
   kindOf,
   QUOTED_TYPE,
@@ -28,7 +27,9 @@ import { wrongKeyLength } from "./item_line.ts";
 import type { Losses } from "./losses.ts";
 import { stringOver } from "./string_over.ts";
 import { variableValue } from "./variable_value.ts";
-import { droppedMember, hasAllOf, nullsValueOf } from "./whole_mappings.ts";
+import { droppedMember, nullsValueOf } from "./whole_mappings.ts";
+
+type Keyed = { readonly key: Uint8Array };
 
 type CopyOptions = {
   readonly from: Uint8Array;
@@ -70,17 +71,18 @@ export async function readCopiedPrefix(
   }
   // The first slash makes the prefix a folder too, as it may be a list.
   const pathOf = (key: Uint8Array) => `/${nameUnder(prefix, key)}`;
-  const lists = numberedFolders(items.map(({ key }) => pathOf(key)));
+  const present = prune ? [] : client.list({ prefix, onPartial: failIfPartial(prefix) });
+  const lists = await numberedFolders(items, present, pathOf);
   return {
     items,
     replacementOf(stored, item) {
-      if (!prune && hasAllOf(stored, item)) return stored;
       const loss = lossOf(stored, item, { prune });
       if (loss) losses.add(`${item.place}: ${printedKey(item.key)} would ${loss}`);
-      if (!areStringsReadOtherwise(stored, item)) return item;
+      if (!areStringsOfOtherTypes(stored, item)) return item;
       const value = variableValue(item);
       if (bytesEqual(value, variableValue(stored))) return stored;
-      return stringOver(stored, { ...item, value, contentType: QUOTED_TYPE }, losses);
+      const contentType = isJsonString(item) ? STRING_TYPE : QUOTED_TYPE;
+      return stringOver(stored, { ...item, value, contentType }, losses);
     },
     // Also without --prune, so that the copy fails unless it can compare with every stored key.
     prunes(key) {
@@ -105,35 +107,47 @@ function lossOf(
   const change = kindChangeOf(stored, next);
   if (change) return `change from ${change}`;
   if (nullsValueOf(stored, next)) return "get null in place of one of its values";
-  const member = prune ? undefined : droppedMember(stored, next);
+  const member = prune ? undefined : droppedMember(stored, next, { inLists: true });
   return member === undefined ? undefined : `lose its member ${JSON.stringify(member)}`;
 }
 
-/** The folders whose children are named 0, 1 and so on, and nothing else. */
-function numberedFolders(names: readonly string[]): Set<string> {
-  const children = new Map<string, Set<string>>();
-  for (const name of names) {
-    for (const folder of foldersOf(name)) {
-      const [child = ""] = name.slice(folder.length + 1).split("/", 1);
-      children.getOrInsert(folder, new Set()).add(child);
+/**
+ * The folders of the source whose children are named 0, 1 and so on, and nothing else. Stored keys
+ * count too, because they fill the gap that a deleted item has left in the source.
+ */
+async function numberedFolders(
+  source: readonly Keyed[],
+  stored: AsyncIterable<Keyed> | readonly Keyed[],
+  pathOf: (key: Uint8Array) => string,
+): Promise<Set<string>> {
+  const children = new Map(
+    source.flatMap(({ key }) => foldersOf(pathOf(key))).map((one) => [one, new Set<string>()]),
+  );
+  const add = ({ key }: Keyed) => {
+    const path = pathOf(key);
+    for (const folder of foldersOf(path)) {
+      children.get(folder)?.add(path.slice(folder.length + 1).split("/", 1)[0] as string);
     }
-  }
+  };
+  source.forEach(add);
+  for await (const one of stored) add(one);
   const isNumbered = (all: Set<string>) => all.keys().every((_, at) => all.has(String(at)));
   return new Set(children.entries().flatMap(([folder, all]) => isNumbered(all) ? [folder] : []));
 }
 
-/** Whether both are strings, but `json()` or `text()` would read them in different ways. */
-function areStringsReadOtherwise(stored: TypedBytes, next: TypedBytes): boolean {
-  const [from, to] = [stored, next].map(readingOf);
-  // A key of plain text keeps its reading if it gets other plain text.
-  const arePlain = [stored, next].every(({ contentType }) => isPlainType(contentType));
-  return from !== undefined && to !== undefined && from !== to && !arePlain;
+/** Whether both are strings, of types that `json()` or `text()` reads in different ways. */
+function areStringsOfOtherTypes(stored: TypedBytes, next: TypedBytes): boolean {
+  const both = [stored, next];
+  return stored.contentType !== next.contentType && both.every(isString) &&
+    !both.every(({ contentType }) => isPlainType(contentType));
 }
 
-/** How `json()` reads a string. Undefined for other kinds, and for files. */
-function readingOf(item: TypedBytes): "string" | "parsed" | "refused" | undefined {
-  if (item.contentType === STRING_TYPE || kindOf(item) === "string") return "string";
-  if (isPlainScalar(item)) return "parsed";
+/** A file, such as an image or a page, is no string. */
+function isString(item: TypedBytes): boolean {
   const isText = item.contentType === QUOTED_TYPE || isPlainType(item.contentType);
-  return isText && fromUtf8(item.value).ok ? "refused" : undefined;
+  return isJsonString(item) || (isText && fromUtf8(item.value).ok);
+}
+
+function isJsonString(item: TypedBytes): boolean {
+  return item.contentType === STRING_TYPE || kindOf(item) === "string";
 }

@@ -57,7 +57,7 @@ export function readEnv(text: string, lose: LoseInLine): Entry[] {
     if (written === undefined) {
       throw new FormatError(line, `the value of ${name} does not end with its closing quote`);
     }
-    if (!isQuoted && hasOpenQuote(written) && !hasOpenQuote(rest)) {
+    if (!isQuoted && isCutBetweenQuotes(written, rest)) {
       lose(line, `${name} would be cut at a # that is between quotes; put it in single quotes`);
     }
     const value = valueOf(written, (what) => lose(line, `${name} ${what}`));
@@ -69,8 +69,13 @@ export function readEnv(text: string, lose: LoseInLine): Entry[] {
   return [...entries.values()];
 }
 
-function hasOpenQuote(text: string): boolean {
-  return text.split('"').length % 2 === 0;
+/** Whether a quote that begins a word of the value is closed only in the comment. */
+function isCutBetweenQuotes(written: string, line: string): boolean {
+  return ['"', "'"].some((quote) => {
+    const isOpen = (text: string) => text.split(quote).length % 2 === 0;
+    return isOpen(written) && !isOpen(line) &&
+      !/\w/.test(written[written.lastIndexOf(quote) - 1] ?? "");
+  });
 }
 
 function renamedText(name: string): string {

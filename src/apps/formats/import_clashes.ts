@@ -82,11 +82,11 @@ export async function clashesOf(
     const other = inner ?? foldersOf(nameOf(key)).map((one) => values.get(one)).find(Boolean);
     const item = inner && await client.get(key);
     if (other === undefined || (item && isPlaceholder(item))) continue;
-    add(
-      key,
-      other,
-      "cannot be nested in exports and live objects; delete the former, or give each file a prefix of its own",
-    );
+    const isInList = /^\/\d+(\/|$)/.test(nameOf(key).slice(nameOf(other).length));
+    const advice = isInList
+      ? "add --numbered-lists if the former is an item of that list"
+      : "delete the former, or give each file a prefix of its own";
+    add(key, other, `cannot be nested in exports and live objects; ${advice}`);
   }
   return clashes;
 }

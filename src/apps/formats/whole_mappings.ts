@@ -21,15 +21,27 @@ function includes(whole: Tree | undefined, part: Tree): boolean {
 }
 
 /** The name of a member that `stored` has, at any depth, and `next` lacks. */
-export function droppedMember(stored: TypedBytes, next: TypedBytes): string | undefined {
-  return lackedBy(typedValue(next)?.tree, typedValue(stored)?.tree);
+export function droppedMember(
+  stored: TypedBytes,
+  next: TypedBytes,
+  { inLists = false } = {},
+): string | undefined {
+  return lackedBy(typedValue(next)?.tree, typedValue(stored)?.tree, inLists);
 }
 
-function lackedBy(after: Tree | undefined, before: Tree | undefined): string | undefined {
+function lackedBy(
+  after: Tree | undefined,
+  before: Tree | undefined,
+  inLists: boolean,
+): string | undefined {
+  if (inLists && after?.kind === "list" && before?.kind === "list") {
+    return after.items.map((item, at) => lackedBy(item, before.items[at], inLists))
+      .find((name) => name !== undefined);
+  }
   const members = membersOf(after);
   if (before?.kind !== "mapping" || members === undefined) return undefined;
   return before.members.entries().map(([name, { value }]) =>
-    members.has(name) ? lackedBy(members.get(name)?.value, value) : name
+    members.has(name) ? lackedBy(members.get(name)?.value, value, inLists) : name
   ).find((name) => name !== undefined);
 }
 

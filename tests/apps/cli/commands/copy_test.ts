@@ -49,7 +49,7 @@ test("a copy changes the kind of a stored value only with --lossy", async (t) =>
   assert.deepEqual(await itemsOf(t, "b/"), await itemsOf(t, "a/"));
 });
 
-test("programs read a string after a copy as they did before", async (t) => {
+test("programs that could read a string read it alike after a copy", async (t) => {
   const writers = {
     plain: (key: string, text: string) => t.client.put(key, text),
     json: (key: string, text: string) => t.client.putJson(key, text),
@@ -61,10 +61,11 @@ test("programs read a string after a copy as they did before", async (t) => {
     await write(`${from}/n`, "6");
     for (const to of Object.keys(writers).filter((one) => one !== from) as "plain"[]) {
       const prefix = `${from}-${to}`;
+      const expected = prefix === "json-quoted" ? readings.json : readings[to];
       await writers[to](`${prefix}/n`, "5");
       assert.match((await t.keva(`import --from ${from} --prefix ${prefix}`)).stdout, /1 changed/);
       const json = await t.client.getJson(`${prefix}/n`).then((one) => one?.value, () => "refused");
-      assert.deepEqual([json, (await t.client.get(`${prefix}/n`))?.text()], readings[to], prefix);
+      assert.deepEqual([json, (await t.client.get(`${prefix}/n`))?.text()], expected, prefix);
       assert.match((await t.keva(`import --from ${from} --prefix ${prefix}`)).stdout, /1 unch/);
     }
   }
@@ -73,14 +74,18 @@ test("programs read a string after a copy as they did before", async (t) => {
 test("a copy drops a part of a value only with --lossy", async (t) => {
   const load = (prefix: string, stdin: string) =>
     t.keva(`import --prefix ${prefix} --format yaml`, { stdin });
-  await load("a", "users:\n- name: ann\n  pw:\ntypes: {text/html: a}\nsame: {a/b: 1}");
+  await load("a", "users:\n- name: ann\n  pw:\ntypes: {text/html: a}\nfewer: {a/b: 1}");
   await load("b", "users: [{name: ann, pw: x}]\ntypes: {text/html: b, text/css: c}");
-  await load("b", "same: {a/b: 1, c/d: 2}");
+  await load("b", "fewer: {a/b: 1, c/d: 2}");
+  await load("a", "hosts: [{url: a}]");
+  await load("b", "hosts: [{url: b, password: x}]");
   const before = await t.stored();
   const { stderr } = await t.keva("import --from a --prefix b");
+  assert.match(stderr, /b.hosts would lose its member "password"/);
+  assert.match(stderr, /b.fewer would lose its member "c.d"/);
   assert.match(stderr, /b.types would lose its member "text.css"\n.*b.users would get null/);
   assert.deepEqual(await t.stored(), before);
-  assert.match((await t.keva("import --from a --prefix b --lossy")).stdout, /2 changed.*1 unch/);
+  assert.match((await t.keva("import --from a --prefix b --lossy")).stdout, /4 changed/);
 });
 
 test("a copy never mixes two numbered lists", async (t) => {
@@ -96,6 +101,14 @@ test("a copy never mixes two numbered lists", async (t) => {
   await t.keva("import --from a --prefix b --numbered-lists");
   const keys = Object.keys(await t.stored()).filter((key) => key.startsWith("b/"));
   assert.deepEqual(keys, ["b/ports/443", "b/ports/80", "b/servers/0/url"]);
+  await load("a", "allow: [x, y, z]");
+  const plain = await t.keva("import --prefix a --format yaml", { stdin: "allow: [x]" });
+  assert.match(plain.stderr, /a.allow.0 and the new a.allow .* add --numbered-lists/);
+  await t.keva("import --from a --prefix b");
+  await t.client.delete("a/allow/0");
+  assert.match((await t.keva("import --from a --prefix b")).stderr, /b.allow.0 would stay/);
+  for (const key of ["c/0", "d/name"]) await t.client.put(key, "x");
+  assert.match((await t.keva("import --from c --prefix d --numbered-lists")).stdout, /0 deleted/);
 });
 
 test("a dry run refuses a copy that is too large with its content types", async (t) => {
