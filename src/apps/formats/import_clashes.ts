@@ -16,6 +16,7 @@ const SEPARATORS = ["_", "__"];
 
 const ONE_VARIABLE =
   "become one variable, which keva run refuses; delete the former, or with --prune all keys that the import lacks";
+const BOTH = "become one variable, which keva run refuses; keep only one of them in the source";
 const OTHER_CASE =
   "differ only in letter case, so programs would keep the old value; write the name as it is " +
   "stored, or delete the former (keva run --uppercase passes all names in capitals)";
@@ -58,6 +59,7 @@ export async function clashesOf(
     same: variablesOf(key).map((one) => variables.get(one)).find(Boolean),
     alike: capitals.get(variableOf(key)) ?? variables.get(variableOf(key).toUpperCase()),
   });
+  const pruned = new Set(changes.filter(({ item }) => !item).map(({ key }) => nameOf(key)));
   const inSource = new Set([...changes, ...unchanged].map(({ key }) => nameOf(key)));
   const stored = await Array.fromAsync(client.list({ prefix, limit: KEYS_MAX })).catch((error) => {
     if (error instanceof KevaError && error.status === 403) return [];
@@ -72,10 +74,13 @@ export async function clashesOf(
     else if (!same && alike) add(key, alike, LOST_VARIABLE);
   }
   for (const { key, lease } of stored) {
-    if (inSource.has(nameOf(key)) || isLockKey(key, lease)) continue;
+    if (pruned.has(nameOf(key)) || isLockKey(key, lease)) continue;
     if (isVariable(key)) {
       const { same, alike } = rivalsOf(key);
-      if (same) add(key, same, ONE_VARIABLE);
+      if (inSource.has(nameOf(key))) {
+        // A source may mean both `ui/save` and `ui/Save`, but hardly `db/pool` and `DB_POOL`.
+        if (same && nameOf(key).includes("/") !== nameOf(same).includes("/")) add(key, same, BOTH);
+      } else if (same) add(key, same, ONE_VARIABLE);
       else if (alike) add(key, alike, OTHER_CASE);
     }
     const inner = folders.get(nameOf(key));
@@ -83,8 +88,10 @@ export async function clashesOf(
     const item = inner && await client.get(key);
     if (other === undefined || (item && isPlaceholder(item))) continue;
     const isInList = /^\/\d+(\/|$)/.test(nameOf(key).slice(nameOf(other).length));
-    const advice = isInList
-      ? "add --numbered-lists if the former is an item of that list"
+    const advice = inSource.has(nameOf(key))
+      ? "keep only one of them in the source"
+      : isInList
+      ? "import the list's file with --numbered-lists, or replace its items with --prune"
       : "delete the former, or give each file a prefix of its own";
     add(key, other, `cannot be nested in exports and live objects; ${advice}`);
   }

@@ -35,8 +35,15 @@ function lackedBy(
   inLists: boolean,
 ): string | undefined {
   if (inLists && after?.kind === "list" && before?.kind === "list") {
-    return after.items.map((item, at) => lackedBy(item, before.items[at], inLists))
-      .find((name) => name !== undefined);
+    // An item that lacks a member may only have changed places with another.
+    const hasMoved = (old: Tree | undefined) =>
+      after.items.some((item) =>
+        item.kind === old?.kind && lackedBy(item, old, true) === undefined
+      );
+    return after.items.values().map((item, at) => {
+      const name = lackedBy(item, before.items[at], true);
+      return name === undefined || hasMoved(before.items[at]) ? undefined : name;
+    }).find((name) => name !== undefined);
   }
   const members = membersOf(after);
   if (before?.kind !== "mapping" || members === undefined) return undefined;

@@ -103,12 +103,31 @@ test("a copy never mixes two numbered lists", async (t) => {
   assert.deepEqual(keys, ["b/ports/443", "b/ports/80", "b/servers/0/url"]);
   await load("a", "allow: [x, y, z]");
   const plain = await t.keva("import --prefix a --format yaml", { stdin: "allow: [x]" });
-  assert.match(plain.stderr, /a.allow.0 and the new a.allow .* add --numbered-lists/);
+  assert.match(plain.stderr, /a.allow.0 and the new a.allow .* with --numbered-lists/);
   await t.keva("import --from a --prefix b");
   await t.client.delete("a/allow/0");
   assert.match((await t.keva("import --from a --prefix b")).stderr, /b.allow.0 would stay/);
   for (const key of ["c/0", "d/name"]) await t.client.put(key, "x");
   assert.match((await t.keva("import --from c --prefix d --numbered-lists")).stdout, /0 deleted/);
+});
+
+test("a copy may change the order of a list", async (t) => {
+  await t.client.putJson("a/users", [{ name: "bob" }, { name: "ann", pw: "x" }]);
+  await t.client.putJson("b/users", [{ name: "ann", pw: "x" }, { name: "bob" }]);
+  assert.match((await t.keva("import --from a --prefix b")).stdout, /1 changed/);
+});
+
+test("a copy brings no key that stops the readers of a stored one", async (t) => {
+  for (const key of ["a/db/pool", "b/db/pool"]) await t.client.put(key, "5");
+  for (const slip of ["DB_POOL", "db"]) {
+    await t.client.put(`a/${slip}`, "9");
+    for (const flags of ["", " --prune"]) {
+      const { stderr } = await t.keva(`import --from a --prefix b${flags}`);
+      assert.match(stderr, new RegExp(`b.db.pool and the new b.${slip} .* keep only one`));
+    }
+    await t.client.delete(`a/${slip}`);
+  }
+  assert.deepEqual(Object.keys(await t.stored()), ["a/db/pool", "b/db/pool"]);
 });
 
 test("a dry run refuses a copy that is too large with its content types", async (t) => {
