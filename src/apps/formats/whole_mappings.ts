@@ -21,34 +21,15 @@ function includes(whole: Tree | undefined, part: Tree): boolean {
 }
 
 /** The name of a member that `stored` has, at any depth, and `next` lacks. */
-export function droppedMember(
-  stored: TypedBytes,
-  next: TypedBytes,
-  { inLists = false } = {},
-): string | undefined {
-  return lackedBy(typedValue(next)?.tree, typedValue(stored)?.tree, inLists);
+export function droppedMember(stored: TypedBytes, next: TypedBytes): string | undefined {
+  return lackedBy(typedValue(next)?.tree, typedValue(stored)?.tree);
 }
 
-function lackedBy(
-  after: Tree | undefined,
-  before: Tree | undefined,
-  inLists: boolean,
-): string | undefined {
-  if (inLists && after?.kind === "list" && before?.kind === "list") {
-    // An item that lacks a member may only have changed places with another.
-    const hasMoved = (old: Tree | undefined) =>
-      after.items.some((item) =>
-        item.kind === old?.kind && lackedBy(item, old, true) === undefined
-      );
-    return after.items.values().map((item, at) => {
-      const name = lackedBy(item, before.items[at], true);
-      return name === undefined || hasMoved(before.items[at]) ? undefined : name;
-    }).find((name) => name !== undefined);
-  }
+function lackedBy(after: Tree | undefined, before: Tree | undefined): string | undefined {
   const members = membersOf(after);
   if (before?.kind !== "mapping" || members === undefined) return undefined;
   return before.members.entries().map(([name, { value }]) =>
-    members.has(name) ? lackedBy(members.get(name)?.value, value, inLists) : name
+    members.has(name) ? lackedBy(members.get(name)?.value, value) : name
   ).find((name) => name !== undefined);
 }
 
@@ -57,33 +38,24 @@ function lackedBy(
  * the value may have been forgotten, or a variable of a template was not set.
  */
 export function omitsValueOf(stored: TypedBytes, next: Tree): boolean {
-  const isOmitted = (tree: Tree) => tree.kind === "literal" && tree.text === "";
-  return blanks(next, typedValue(stored)?.tree ?? { kind: "string", text: "" }, isOmitted);
+  return omits(next, typedValue(stored)?.tree ?? { kind: "string", text: "" });
 }
 
-/** Whether `next` has null at a place where `stored` has a value. */
-export function nullsValueOf(stored: TypedBytes, next: TypedBytes): boolean {
-  const after = typedValue(next)?.tree;
-  return after !== undefined && blanks(after, typedValue(stored)?.tree, isNull);
-}
-
-function blanks(after: Tree, before: Tree | undefined, isBlank: (tree: Tree) => boolean): boolean {
+function omits(after: Tree, before: Tree | undefined): boolean {
   if (after.kind === "list" && before?.kind === "list") {
-    return after.items.some((item, at) => blanks(item, before.items[at], isBlank));
+    return after.items.some((item, at) => omits(item, before.items[at]));
   }
   if (after.kind === "mapping" && before?.kind === "mapping") {
     return after.members.entries().some(([name, { value }]) =>
-      blanks(value, before.members.get(name)?.value, isBlank)
+      omits(value, before.members.get(name)?.value)
     );
   }
-  return isBlank(after) && before !== undefined && membersOf(before)?.size !== 0;
-}
-
-function isNull(tree: Tree | undefined): boolean {
-  return tree?.kind === "literal" && literalOf(tree.text, "yaml")?.kind === "null";
+  return after.kind === "literal" && after.text === "" && before !== undefined &&
+    membersOf(before)?.size !== 0;
 }
 
 /** Null counts as a mapping without members. */
 function membersOf(tree: Tree | undefined): Mapping["members"] | undefined {
-  return isNull(tree) ? new Map() : tree?.kind === "mapping" ? tree.members : undefined;
+  const isNull = tree?.kind === "literal" && literalOf(tree.text, "yaml")?.kind === "null";
+  return isNull ? new Map() : tree?.kind === "mapping" ? tree.members : undefined;
 }
