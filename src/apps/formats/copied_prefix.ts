@@ -27,7 +27,7 @@ import { wrongKeyLength } from "./item_line.ts";
 import type { Losses } from "./losses.ts";
 import { stringOver } from "./string_over.ts";
 import { variableValue } from "./variable_value.ts";
-import { droppedMember, nullsValueOf } from "./whole_mappings.ts";
+import { emptiedMember } from "./whole_mappings.ts";
 
 type Keyed = { readonly key: Uint8Array };
 
@@ -91,7 +91,7 @@ export async function readCopiedPrefix(
       // Keys do not show whether their numbers are places in a list, or names, as those of shards.
       losses.add(
         `${printedKey(key)} would stay, although its copied list lacks it; ` +
-          "add --numbered-lists to replace lists as a whole",
+          "--numbered-lists deletes such keys",
       );
       return false;
     },
@@ -106,9 +106,8 @@ function lossOf(
 ): string | undefined {
   const change = kindChangeOf(stored, next);
   if (change) return `change from ${change}`;
-  if (nullsValueOf(stored, next)) return "get null in place of one of its values";
-  const member = prune ? undefined : droppedMember(stored, next, { inLists: true });
-  return member === undefined ? undefined : `lose its member ${JSON.stringify(member)}`;
+  const member = emptiedMember(stored, next, { mayLack: prune });
+  return member === undefined ? undefined : `have no value for ${JSON.stringify(member)} any more`;
 }
 
 /**

@@ -69,13 +69,13 @@ export function readEnv(text: string, lose: LoseInLine): Entry[] {
   return [...entries.values()];
 }
 
-/** Whether a quote that begins a word of the value is closed only in the comment. */
+/** Whether the comment closes a quote of the value. An apostrophe within a word closes none. */
 function isCutBetweenQuotes(written: string, line: string): boolean {
-  return ['"', "'"].some((quote) => {
-    const isOpen = (text: string) => text.split(quote).length % 2 === 0;
-    return isOpen(written) && !isOpen(line) &&
-      !/\w/.test(written[written.lastIndexOf(quote) - 1] ?? "");
-  });
+  const comment = line.trim().slice(written.length);
+  return ['"', "'"].some((quote) =>
+    written.split(quote).length % 2 === 0 &&
+    new RegExp(`^[^${quote}]*${quote}(?!\\w)`).test(comment)
+  );
 }
 
 function renamedText(name: string): string {

@@ -1,7 +1,7 @@
 /** Finds stored keys that could not be exported, or passed to a program, beside an import's new keys. */
 
 import { printedKey } from "../../base/mod.ts";
-import { isLockKey, isPlaceholder, jsonOfStored } from "../../model/mod.ts";
+import { isLockKey, isPlaceholder, isValueless, jsonOfStored } from "../../model/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import { nameUnder } from "./entry.ts";
 import type { Difference } from "./import_changes.ts";
@@ -47,6 +47,7 @@ export async function clashesOf(
   const values = new Map(
     added.filter((item) => jsonOfStored(item) !== "{}").map(({ key }) => [nameOf(key), key]),
   );
+  const bare = new Set(added.filter(isValueless).map(({ key }) => key));
   const variableOf = (key: Uint8Array) => variableName(nameOf(key));
   // Names with other signs, such as texts to translate, are not meant as variables.
   const isVariable = (key: Uint8Array) => /^[\w./-]+$/.test(nameOf(key));
@@ -73,27 +74,38 @@ export async function clashesOf(
     if (same && nameOf(key).includes("/") && !nameOf(same).includes("/")) add(key, same, FLATTENED);
     else if (!same && alike) add(key, alike, LOST_VARIABLE);
   }
+  // A source may mean both `ui/save` and `ui/Save`, but hardly `db/pool` and `DB_POOL`.
+  const addIfTwice = (key: Uint8Array) => {
+    const { same } = rivalsOf(key);
+    const depthOf = (one: Uint8Array) => foldersOf(nameOf(one)).length;
+    if (same && depthOf(key) !== depthOf(same)) add(key, same, BOTH);
+  };
+  // No program runs on an empty prefix, so a first import stops none.
+  if (stored.length > 0) named.forEach(addIfTwice);
   for (const { key, lease } of stored) {
     if (pruned.has(nameOf(key)) || isLockKey(key, lease)) continue;
     if (isVariable(key)) {
       const { same, alike } = rivalsOf(key);
-      if (inSource.has(nameOf(key))) {
-        // A source may mean both `ui/save` and `ui/Save`, but hardly `db/pool` and `DB_POOL`.
-        if (same && nameOf(key).includes("/") !== nameOf(same).includes("/")) add(key, same, BOTH);
-      } else if (same) add(key, same, ONE_VARIABLE);
+      if (inSource.has(nameOf(key))) addIfTwice(key);
+      else if (same) add(key, same, ONE_VARIABLE);
       else if (alike) add(key, alike, OTHER_CASE);
     }
     const inner = folders.get(nameOf(key));
     const other = inner ?? foldersOf(nameOf(key)).map((one) => values.get(one)).find(Boolean);
     const item = inner && await client.get(key);
     if (other === undefined || (item && isPlaceholder(item))) continue;
-    const isInList = /^\/\d+(\/|$)/.test(nameOf(key).slice(nameOf(other).length));
     const advice = inSource.has(nameOf(key))
       ? "keep only one of them in the source"
-      : isInList
-      ? "import the list's file with --numbered-lists, or replace its items with --prune"
-      : "delete the former, or give each file a prefix of its own";
+      : nestingAdvice(nameOf(key).slice(nameOf(other).length), { isBare: bare.has(other) });
     add(key, other, `cannot be nested in exports and live objects; ${advice}`);
   }
   return clashes;
+}
+
+/** `rest` is what the stored key's name has after that of the new key. */
+function nestingAdvice(rest: string, { isBare }: { readonly isBare: boolean }): string {
+  if (isBare) return "the latter has no value, so leave it out, or write {}";
+  return /^\/\d+(\/|$)/.test(rest)
+    ? "import the list's file with --numbered-lists, or replace its items with --prune"
+    : "delete the former, or give each file a prefix of its own";
 }

@@ -54,6 +54,30 @@ function omits(after: Tree, before: Tree | undefined): boolean {
     membersOf(before)?.size !== 0;
 }
 
+/**
+ * A member that has a value in `stored`, and none in `next`. Items of a list count as one, because
+ * they may have changed places. With `mayLack`, only a member that `next` has as null counts.
+ */
+export function emptiedMember(
+  stored: TypedBytes,
+  next: TypedBytes,
+  { mayLack = false }: { readonly mayLack?: boolean | undefined },
+): string | undefined {
+  const [before, after] = [pathsOf(typedValue(stored)?.tree), pathsOf(typedValue(next)?.tree)];
+  return before.keys().find((path) => before.get(path) && !(after.get(path) ?? mayLack));
+}
+
+/** For each member at any depth, such as `users.password`, whether it has a value anywhere. */
+function pathsOf(tree: Tree | undefined, at = "", paths = new Map<string, boolean>()) {
+  if (tree?.kind === "list") { for (const item of tree.items) pathsOf(item, at, paths); }
+  for (const [name, { value }] of membersOf(tree) ?? []) {
+    const isNull = value.kind === "literal" && membersOf(value) !== undefined;
+    paths.set(at + name, paths.get(at + name) || !isNull);
+    pathsOf(value, `${at}${name}.`, paths);
+  }
+  return paths;
+}
+
 /** Null counts as a mapping without members. */
 function membersOf(tree: Tree | undefined): Mapping["members"] | undefined {
   const isNull = tree?.kind === "literal" && literalOf(tree.text, "yaml")?.kind === "null";

@@ -81,9 +81,9 @@ test("a copy drops a part of a value only with --lossy", async (t) => {
   await load("b", "hosts: [{url: b, password: x}]");
   const before = await t.stored();
   const { stderr } = await t.keva("import --from a --prefix b");
-  assert.match(stderr, /b.hosts would lose its member "password"/);
-  assert.match(stderr, /b.fewer would lose its member "c.d"/);
-  assert.match(stderr, /b.types would lose its member "text.css"\n.*b.users would get null/);
+  assert.match(stderr, /b.hosts would have no value for "password"/);
+  assert.match(stderr, /b.fewer would have no value for "c.d"/);
+  assert.match(stderr, /b.types would have no value for "text.css".*\n.*b.users .* for "pw"/);
   assert.deepEqual(await t.stored(), before);
   assert.match((await t.keva("import --from a --prefix b --lossy")).stdout, /4 changed/);
 });
@@ -112,7 +112,11 @@ test("a copy never mixes two numbered lists", async (t) => {
 });
 
 test("a copy may change the order of a list", async (t) => {
-  await t.client.putJson("a/users", [{ name: "bob" }, { name: "ann", pw: "x" }]);
+  await t.client.putJson("a/users", [
+    { name: "eve", pw: null },
+    { name: "bob" },
+    { name: "ann", pw: "x" },
+  ]);
   await t.client.putJson("b/users", [{ name: "ann", pw: "x" }, { name: "bob" }]);
   assert.match((await t.keva("import --from a --prefix b")).stdout, /1 changed/);
 });
@@ -128,6 +132,10 @@ test("a copy brings no key that stops the readers of a stored one", async (t) =>
     await t.client.delete(`a/${slip}`);
   }
   assert.deepEqual(Object.keys(await t.stored()), ["a/db/pool", "b/db/pool"]);
+  for (const key of ["a/smtp/host", "a/SMTP_HOST"]) await t.client.put(key, "x");
+  assert.match((await t.keva("import --from a --prefix b")).stderr, /SMTP_HOST .* keep only one/);
+  const emptied = await t.keva("import --prefix b --format yaml", { stdin: "db:" });
+  assert.match(emptied.stderr, /the latter has no value/);
 });
 
 test("a dry run refuses a copy that is too large with its content types", async (t) => {

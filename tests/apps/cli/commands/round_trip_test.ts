@@ -203,7 +203,7 @@ test("an export as variables, imported again, replaces no key by another spellin
 test("a value of .env is not cut between its quotes", async (t) => {
   const load = (stdin: string) => t.keva("import --prefix p --format env", { stdin });
   assert.match((await load('J={"color": "a #fff"}')).stderr, /line 1: J would be cut at a #/);
-  assert.match((await load("OPTS=--name 'a #1'")).stderr, /OPTS would be cut at a #/);
+  assert.match((await load("OPTS=-p'a #1' # why")).stderr, /OPTS would be cut at a #/);
   await load(`J={"a": 1} # a "note"\nSIZE=5" # inches\nNAME=O'Brien # it's her`);
   assert.deepEqual(await t.stored(), { "p/J": '{"a": 1}', "p/NAME": "O'Brien", "p/SIZE": '5"' });
 });
