@@ -86,8 +86,9 @@ export async function readCopiedPrefix(
     },
     // Also without --prune, so that the copy fails unless it can compare with every stored key.
     prunes(key) {
-      const isInList = foldersOf(pathOf(key)).some((one) => lists.has(one));
-      if (prune || !isInList || numberedLists) return prune === true || isInList;
+      if (prune) return true;
+      if (!foldersOf(pathOf(key)).some((one) => lists.has(one))) return false;
+      if (numberedLists) return true;
       // Keys do not show whether their numbers are places in a list, or names, as those of shards.
       losses.add(
         `${printedKey(key)} would stay, although its copied list lacks it; ` +

@@ -82,7 +82,7 @@ export class ClusterHealthView {
   }
 }
 
-/** The member without an outage that concerns only its clients. */
+/** Leaves out an outage in which the member still votes, because writes can rely on it. */
 function asVoter(member: Member): Member {
   if (member.status?.outage?.isVoting !== true) return member;
   const { outage: _, ...status } = member.status;

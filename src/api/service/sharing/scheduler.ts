@@ -33,8 +33,8 @@ export type Turns = {
   /** Calls `resume` when a write whose result may be long has its turn. */
   readonly beginLongWrite: (resume: () => void) => void;
   /**
-   * Waits for `read`, which will bring about `bytes` of an answer into memory. Without `bytes`, that
-   * may be the longest event of a watch.
+   * Waits for `read`, which will bring about `bytes` of an answer into memory. Without `bytes`, it
+   * reserves room for the longest event that a watch can get.
    */
   readonly awaitDisk: <T>(read: Promise<T>, bytes?: number) => Promise<T>;
   /** Takes a function that was passed to `wake` or `beginLongWrite` out of its queue. */
@@ -88,7 +88,7 @@ const ROOM = {
 };
 /** While the answers that are being sent hold less of the pool, waiting for them frees too little. */
 const SENDING_SHARE_MIN = 1 / 4;
-/** A value and its encoded form: base64 with its predecessor, or text with JSON's escapes. */
+/** An event takes about this multiple of its value's size, with its previous value and encoding. */
 export const ENCODED_VALUE_FACTOR = 4;
 const QUEUES = 7;
 const IDLE_QUEUES_MIN = 256;
