@@ -6,6 +6,7 @@
  *   result. It is applied at most once, and never if its error says so.
  * - A read has the model's items at its revision, which is not below any that was applied before.
  * - A revision is "compacted" only if it was compacted, or the node's history begins after it.
+ * - A long answer breaks off for no other reason, unless the node has stopped or is damaged.
  */
 
 import assert from "node:assert/strict";
@@ -27,12 +28,16 @@ import type { Parts } from "./parts.ts";
 export type ClientsOptions = Parts & {
   /** A client was told that this entry is committed. */
   readonly onAcknowledged: (index: number) => void;
+  readonly isDamaged: (id: string) => boolean;
   /** A client was told that the entry at `revision` has granted or renewed the lease. */
   readonly onRenewed: (lease: Lease, call: { revision: number; sentAt: number }) => void;
 };
 
-/** The answer is undefined if the call has none but its revision. */
-type Done = Result<{ readonly revision: number; readonly answer?: Answer | null }, ServiceError>;
+/** The answer is undefined if the call has none but its revision, and an error if it broke off. */
+type Done = Result<
+  { readonly revision: number; readonly answer?: Answer | ServiceError },
+  ServiceError
+>;
 
 const LINEARIZABLE = { consistency: "linearizable" } as const;
 /** Each call is compared with the model, so they are fewer than those of the other clients. */
@@ -156,8 +161,11 @@ export class EtcdClients {
     );
     assert.ok(revision <= model.applied, `${what} is answered at the unknown revision ${revision}`);
     assert.ok(old === 0 || (old >= compacted && old <= revision), `${what} is not refused`);
-    if (answer === null && node.parts.isStopped()) return;
-    if (answer === null) return this.#assertGone(node, old || revision, 0);
+    if (answer === REFUSALS.compacted) return this.#assertGone(node, old || revision, 0);
+    if (isError(answer)) {
+      const isExcused = node.parts.isStopped() || this.#options.isDamaged(id);
+      return assert.ok(isExcused, `${what} breaks off: ${answer.detail}`);
+    }
     assert.deepEqual(answer, model.read(operation, old || revision), `${what} has wrong items`);
     tally[old > 0 && old < model.lastChange ? "old reads" : "reads"]++;
   }
@@ -205,16 +213,20 @@ async function answered(done: Awaited<ReturnType<Service["actions"]["run"]>>): P
   return ok({ revision: done.value.revision, answer: await answerOf(done.value.result) });
 }
 
-/** Null: while a long result was read, the history has dropped the revision or the node stopped. */
-async function answerOf(result: ReadResult): Promise<Answer | null> {
+async function answerOf(result: ReadResult): Promise<Answer | ServiceError> {
   if (result.kind === "branch") {
     const answers = await Promise.all(result.results.map(answerOf));
-    if (answers.includes(null)) return null;
-    return { succeeded: result.succeeded, answers: answers as Answer[] };
+    return answers.find(isError) ?? { succeeded: result.succeeded, answers: answers as Answer[] };
   }
   const { items, count, more } = result;
-  const pages = typeof items === "function" ? await Array.fromAsync(items()) : [items];
-  return pages.includes(null) ? null : { rows: rowsOf(pages.flat() as KeyValue[]), count, more };
+  if (typeof items !== "function") return { rows: rowsOf(items), count, more };
+  const pages = await Array.fromAsync(items());
+  if (pages.includes(null)) return items.failure();
+  return { rows: rowsOf(pages.flat() as KeyValue[]), count, more };
+}
+
+function isError(answer: Answer | ServiceError | undefined): answer is ServiceError {
+  return answer !== undefined && "code" in answer;
 }
 
 /** Values are never repeated. */

@@ -20,6 +20,7 @@ import { EtcdWatcher } from "./watcher.ts";
 
 export type EtcdOptions =
   & Pick<ClientsOptions, "cluster" | "random" | "swarm" | "trace" | "onAcknowledged" | "onWrong">
+  & Pick<ClientsOptions, "isDamaged">
   & { readonly expiries: Expiries };
 
 type Renewal = { readonly revision: number; readonly sentAt: number; readonly ttlMs: number };
