@@ -9,7 +9,13 @@ import { encodeMessage } from "../../../src/api/protobuf/codec.ts";
 import type { Encodable, Schema } from "../../../src/api/protobuf/schema.ts";
 import { concat, limits, prefixEnd, utf8 } from "../../../src/base/mod.ts";
 import { pause } from "../../support/wait.ts";
-import { type Caller, nextOf, unavailable, type Version } from "../endurance/caller.ts";
+import {
+  type Caller,
+  nextOf,
+  Unavailable,
+  unavailable,
+  type Version,
+} from "../endurance/caller.ts";
 
 export type Round = {
   readonly caller: Caller;
@@ -24,7 +30,9 @@ export type Load = {
   readonly version: Version;
   /** The HTTP/2 connections to each node. One by default. */
   readonly connections?: number;
-  /** Resolves if the node has served it, and throws `Unavailable` for a retryable refusal. */
+  /** It has another token than the flood, whose connections are cut before a long round ends. */
+  readonly isOfOperator?: boolean;
+  /** Resolves if the node has served it, and throws otherwise; see `isRefusal`. */
   readonly run: (round: Round) => Promise<unknown>;
 };
 
@@ -127,6 +135,22 @@ function writeEntries({ caller }: Round): Promise<void> {
 
 async function fillDeleted(caller: Caller): Promise<void> {
   for (const body of BODIES.deleted) await read(caller, TXN, { body });
+}
+
+/** Beside the other uploads, the keys are seldom stored again. So a refusal must not stop the delete. */
+async function deleteMany({ caller }: Round): Promise<void> {
+  await fillDeleted(caller).catch((error) => {
+    if (!isRefusal(error)) throw error;
+  });
+  const { results } = await caller.json(TXN, {
+    then: [{ op: "delete-range", prefix: "deleted/" }],
+  });
+  if (results[0].deleted === 0) throw new Unavailable("the keys were not stored again");
+}
+
+/** Whether a node under load may answer so. */
+export function isRefusal(error: unknown): boolean {
+  return error instanceof Unavailable || /: (408|429|503|507) |code 8,/.test(String(error));
 }
 
 /** Makes the keys that the loads use. */
@@ -286,11 +310,8 @@ export const LOADS: readonly Load[] = [
     name: "large deletes",
     count: 1,
     version: "1.1",
-    run: async ({ caller }) => {
-      await fillDeleted(caller);
-      const body = JSON.stringify({ then: [{ op: "delete-range", prefix: "deleted/" }] });
-      await read(caller, TXN, { body });
-    },
+    isOfOperator: true,
+    run: deleteMany,
   },
   {
     name: "quiet watches",
@@ -314,6 +335,7 @@ export const LOADS: readonly Load[] = [
     name: "backups",
     count: 1,
     version: "1.1",
+    isOfOperator: true,
     run: ({ caller }) => read(caller, "/v1/backup").catch(unavailable),
   },
 ];

@@ -9,12 +9,12 @@ import { utf8 } from "../../../src/base/mod.ts";
 import { KevaClient, KevaError } from "../../../src/client/mod.ts";
 import { Ledger } from "../../support/ledger.ts";
 import { pause, until } from "../../support/wait.ts";
-import { type Access, Caller, connectionsFor, Unavailable } from "../endurance/caller.ts";
+import { type Access, Caller, connectionsFor } from "../endurance/caller.ts";
 import { startWithToken } from "../endurance/run.ts";
 import { type Cluster, type Node, withCluster } from "../support/cluster.ts";
 import { KEYED } from "../support/keys.ts";
 import { ControlGroup } from "./control_group.ts";
-import { type Load, LOADS, prepare } from "./loads.ts";
+import { isRefusal, type Load, LOADS, prepare } from "./loads.ts";
 
 export type OverloadOptions = {
   readonly memoryBytes: number;
@@ -162,12 +162,16 @@ class Run {
     const leader = (await admin.status()).members.find(({ status }) => status?.role === "leader")
       ?.id;
     const returning = this.#stopped = this.#cluster.nodes.findLast(({ name }) => name !== leader)!;
+    const { token } = await admin.createToken("chores", ["admin"]);
+    const operator = { ...this.#access, token };
     const applied = await admin.revision();
     await returning.kill();
     await this.#outrun(small, applied);
     const serving = this.#serveSmall(small);
     const loading = loads.flatMap((load) =>
-      this.#cluster.nodes.map((node) => this.#apply(load, node))
+      this.#cluster.nodes.map((node) =>
+        this.#apply(load, node, load.isOfOperator ? operator : this.#access)
+      )
     );
     try {
       await this.#goOnFor(durationMs / 2);
@@ -229,13 +233,13 @@ class Run {
     return ledger;
   }
 
-  async #apply(load: Load, node: Node): Promise<void> {
+  async #apply(load: Load, node: Node, access: Access): Promise<void> {
     const { name, count, version, connections = 1, run } = load;
     const tally = this.#tallies.getOrInsert(name, { served: 0, refused: 0 });
     using open = new DisposableStack();
     const clients = Array.from(
       { length: connections },
-      () => open.use(connectionsFor(this.#access, version)),
+      () => open.use(connectionsFor(access, version)),
     );
     let number = 0;
     await Promise.all(Array.from({ length: count }, async (_, at) => {
@@ -244,15 +248,13 @@ class Run {
           await pause(AFTER_REFUSAL_MS);
           continue;
         }
-        await using caller = new Caller(node, this.#access, clients[at % connections]!);
+        await using caller = new Caller(node, access, clients[at % connections]!);
         this.#callers.add(caller);
         try {
           await run({ caller, number: number++ });
           tally.served++;
         } catch (error) {
-          if (!(error instanceof Unavailable) && !/: (429|503|507) |code 8,/.test(String(error))) {
-            this.#faults.add(`${name}: ${error}`.slice(0, 300));
-          }
+          if (!isRefusal(error)) this.#faults.add(`${name}: ${error}`.slice(0, 300));
           if (!this.#isOver) tally.refused++;
           await pause(AFTER_REFUSAL_MS);
         }
