@@ -20,6 +20,9 @@ type ImporterOptions = {
   readonly reader: ImportItemParser;
 };
 
+/** No write starts while this much is under way. More would only wait at the node, and time out. */
+const RUNNING_BYTES_MAX = 2 ** 20;
+
 export class ItemImporter {
   /** The number of items that were written. */
   stored = 0;
@@ -34,6 +37,8 @@ export class ItemImporter {
   /** Items that a quota has refused. A write that ran at the same time may make room for them. */
   readonly #crowdedOut: Placed[] = [];
   #started = 0;
+  #runningBytes = 0;
+  #onWriteEnd = (): void => {};
   #failure: { readonly number: number; readonly message: string } | null = null;
 
   constructor(options: ImporterOptions) {
@@ -88,16 +93,19 @@ export class ItemImporter {
     await this.#keys.get(key);
     if (this.#crowdedOut.length > 0) await this.#settle(signal);
     if (this.#failure !== null) return;
+    const bytes = placed.item.value.length;
     const writing: Promise<void> = this.#store(placed).finally(() => {
       this.#writes.delete(writing);
       if (this.#keys.get(key) === writing) this.#keys.delete(key);
+      this.#runningBytes -= bytes;
+      this.#onWriteEnd();
     });
     this.#writes.add(writing);
     this.#keys.set(key, writing);
-    if (this.#writes.size < this.#options.parallel) return;
-    const { promise, resolve } = Promise.withResolvers<void>();
-    for (const write of this.#writes) void write.then(resolve);
-    await promise;
+    this.#runningBytes += bytes;
+    while (this.#writes.size >= this.#options.parallel || this.#runningBytes >= RUNNING_BYTES_MAX) {
+      await new Promise<void>((resolve) => this.#onWriteEnd = resolve);
+    }
   }
 
   /** Waits for all writes. What a quota has refused then gets its turn, as if all had run in order. */

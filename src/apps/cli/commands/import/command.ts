@@ -117,7 +117,7 @@ export function importCommand(context: Context) {
     .option("-f, --file <path>", "the same as FILE")
     .option(
       "--parallel <count>",
-      `the number of items that are written at once, at most ${PARALLEL_MAX}`,
+      `the number of small items that are written at once, at most ${PARALLEL_MAX}`,
       parallelFrom,
       PARALLEL,
     )
