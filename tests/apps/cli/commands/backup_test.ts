@@ -179,6 +179,28 @@ function frameEnd(bytes: Uint8Array, count: number): number {
   return at;
 }
 
+function brokenBackup(whole: Uint8Array, headers: HeadersInit): Response {
+  const body = new ReadableStream<Uint8Array>({
+    start: (controller) => controller.enqueue(whole.slice(0, 1_000)),
+    pull: (controller) => controller.error(new TypeError("reset")),
+  });
+  return new Response(body, { headers });
+}
+
+Deno.test("a backup whose connection breaks begins again", () =>
+  withItems(async (cluster, disk) => {
+    await on(cluster, ["backup", "/a.snap"], { disk });
+    const [whole, headers] = [read(disk, "/a.snap"), { "keva-revision": "7" }];
+    const { fetch } = fakeCluster(
+      brokenBackup(whole, headers),
+      new Response(whole.slice(), { headers }),
+    );
+    const again = await on(cluster, ["backup", "/b.snap", CLEAR], { disk, overrides: { fetch } });
+    assert.equal(again.exit, 0, again.stderr);
+    assert.match(again.stderr, /begins again/);
+    assert.deepEqual(read(disk, "/b.snap"), whole);
+  }));
+
 Deno.test("nothing is left of a backup whose connection breaks, whose disk is full, or after Ctrl-C", () =>
   withItems(async (cluster, disk) => {
     await on(cluster, ["backup", "/a.snap"], { disk });
@@ -190,13 +212,7 @@ Deno.test("nothing is left of a backup whose connection breaks, whose disk is fu
       "keva-revision": "7",
     };
 
-    const broken = new ReadableStream<Uint8Array>({
-      start(controller) {
-        controller.enqueue(whole.slice(0, 1_000));
-      },
-      pull: (controller) => controller.error(new TypeError("reset")),
-    });
-    const cut = fakeCluster(new Response(broken, { headers }));
+    const cut = fakeCluster(...Array.from({ length: 5 }, () => brokenBackup(whole, headers)));
     const lost = await on(cluster, ["backup", "/", CLEAR], {
       disk,
       overrides: { fetch: cut.fetch },
