@@ -299,6 +299,8 @@ export class Node implements Replica {
 
   async checkedStatus(): Promise<NodeStatus> {
     await this.#parts.cluster.check(this.id);
+    // A node that has just caught up must not seem ready until its next tick if it is too small.
+    if (!this.#loop.isStopped()) this.#parts.members.ownQuota.tick();
     return this.status();
   }
 

@@ -49,7 +49,7 @@ clusterTest("keva drain: a node that is needed says so and goes on", {}, async (
   assert.equal(refused.code, 1);
   assert.match(
     refused.stderr,
-    /of 3 nodes would be up with all data, and writes need 2: .*n\d cannot/,
+    /of 3 nodes would be healthy and up to date, and writes need 2: .*n\d cannot/,
   );
   assert.ok(await leader.isReady());
   assert.equal(await cluster.leader(), leader);

@@ -38,7 +38,7 @@ const ANSWERS: readonly [command: RegExp, output: RegExp][] = [
   [/keva get greeting/, /^hello$/],
   [/keva import/, /^stored \d items\nto undo revisions? .*: keva revert .*$/],
   [/keva drain host3$/, /^host3 is safe to stop: host1 and host2 have all data\.$/m],
-  [/keva drain host3 --undo/, /^host3 is in service\.$/m],
+  [/keva drain host3 --undo/, /^host3 is no longer drained\.$/m],
   [/keva status/, /All 3 nodes are up/],
 ];
 

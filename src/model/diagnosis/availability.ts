@@ -190,9 +190,9 @@ function outage(cluster: ClusterHealthView, member: Member): Finding {
     ...about(cluster, member),
     problem: `${id} serves no clients`,
     cause: `It says: ${status?.outage?.reason}.`,
-    fix: "Read its log; with systemd:",
-    command: "journalctl -u keva -n 100",
-    runOn: id,
+    ...status?.outage?.isVoting
+      ? { fix: "Give it the room, and restart it. It still stores all data, so it may run out." }
+      : { fix: "Read its log; with systemd:", command: "journalctl -u keva -n 100", runOn: id },
     brief: `${id} serves no clients: ${status?.outage?.reason}`,
   };
 }

@@ -185,7 +185,7 @@ export class Drain {
       const names = listText(others.flatMap(({ id, lack }) => lack === null ? [id] : []));
       return `without ${self} there could be no leader, because links between ${names} are down`;
     }
-    return `without ${self}, ${left} of ${voters} nodes would be up with all data, and writes need ` +
+    return `without ${self}, ${left} of ${voters} nodes would be healthy and up to date, and writes need ` +
       `${majority(voters)}${lacks.length === 0 ? "" : `: ${lacks.join(", ")}`}`;
   }
 

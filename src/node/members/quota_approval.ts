@@ -15,6 +15,7 @@ const RETRY_MS = 1_000;
 export class QuotaApproval {
   readonly #parts: MemberParts;
   #approved: Quota | undefined;
+  #isRefused = false;
   #reviewAt = 0;
 
   constructor(parts: MemberParts) {
@@ -25,24 +26,26 @@ export class QuotaApproval {
     return quota.bytes === this.#approved?.bytes && quota.keyBytes === this.#approved.keyBytes;
   }
 
+  /** The node is out of service while the data exceeds a quota that is not approved. */
   tick(quota: Quota | undefined): void {
-    const { clock, raft, serving } = this.#parts;
+    const { clock, raft, self, serving, state } = this.#parts;
     if (quota === undefined || this.allows(quota)) return serving.report({ tooSmall: null });
+    const reason = lackOfRoom(state(), self, quota);
+    serving.report({ tooSmall: reason !== null && { reason } });
     if (clock.now() < this.#reviewAt || raft.leader === null) return;
     this.#reviewAt = Infinity;
     void this.#review(quota).then(() => this.#reviewAt = clock.now() + RETRY_MS);
   }
 
   async #review(quota: Quota): Promise<void> {
-    const { catchUp, clock, isStopped, log, self, serving, state } = this.#parts;
+    const { catchUp, clock, isStopped, log, self, state } = this.#parts;
     // A node that has just started does not know how much data there is.
     if (!(await catchUp(clock.now() + limits.requestTimeoutMs)).ok) return;
-    const lack = lackOfRoom(state(), self, quota);
-    const reason = lack === null || await this.#areMostVotersTooSmall() ? null : lack;
+    const reason = lackOfRoom(state(), self, quota);
+    const isApproved = reason === null || await this.#areMostVotersTooSmall();
     if (isStopped()) return;
-    this.#approved = reason === null ? quota : undefined;
-    if (reason !== null && !serving.has("tooSmall")) log.error(`no clients are served: ${reason}`);
-    serving.report({ tooSmall: reason !== null && { reason } });
+    if (!isApproved && !this.#isRefused) log.error(`no clients are served: ${reason}`);
+    [this.#approved, this.#isRefused] = [isApproved ? quota : undefined, !isApproved];
   }
 
   /** A voter that does not answer is taken to be as large as it was. */

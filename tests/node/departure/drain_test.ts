@@ -42,7 +42,7 @@ Deno.test("drain: a node that the majority needs refuses, with the numbers, and 
   cluster.crash(third);
   assert.deepEqual(await drain(cluster, leader), {
     ok: false,
-    error: `without ${leader}, 1 of 3 nodes would be up with all data, and writes need 2: ` +
+    error: `without ${leader}, 1 of 3 nodes would be healthy and up to date, and writes need 2: ` +
       `${third} cannot be reached`,
   });
   assert.equal(await cluster.leader(), leader);

@@ -10,6 +10,8 @@ import {
 } from "../../../src/consensus/members/mod.ts";
 import { lackOfRoom } from "../../../src/node/members/admission.ts";
 import { ownQuota } from "../../../src/node/members/own_quota.ts";
+import { Service } from "../../../src/api/service/mod.ts";
+import { nativeHash } from "../../../src/server/platform/mod.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 import { StoredBackup } from "../../support/stored_backup.ts";
@@ -117,6 +119,21 @@ Deno.test("a node that restarts too small serves no clients, and the others take
     for (let key = 100; key < 105; key++) valueOf(await cluster.put(other, String(key), ""));
     await untilQuota(cluster, 9_700);
     assert.equal(outageOf(cluster, small), "");
+  }
+});
+
+Deno.test("a node that restarts too small is never ready, not even for a moment", async () => {
+  for (let seed = 1; seed <= 8; seed++) {
+    const cluster = await started([10_000, 10_000, 10_000], { seed });
+    await fill(cluster);
+    if (seed % 2 === 0) cluster.crash("n3");
+    await restart(cluster, "n1", 2_000);
+    const { clock } = cluster;
+    const replica = cluster.node("n1");
+    const service = new Service({ replica, clock, hash: nativeHash(), requestTimeoutMs: 5_000 });
+    while (outageOf(cluster, "n1") === "") {
+      assert.equal((await cluster.wait(service.ready())).ok, false, `seed ${seed}`);
+    }
   }
 });
 

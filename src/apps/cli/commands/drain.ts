@@ -51,7 +51,7 @@ export function drainCommand(context: Context) {
       const name = printableText(node);
       if (options.undo === true) {
         await client.endDrain(node);
-        context.stdout.write(`${name} is in service.\n`);
+        context.stdout.write(`${name} is no longer drained.\n`);
         return;
       }
       const { complete } = await client.drain(node);

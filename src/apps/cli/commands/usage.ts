@@ -67,15 +67,15 @@ function printUsage(context: Context, { members, nodes, quotas }: Usage): void {
   ];
   const head = ["NODE", "POOL", "USED", "LIMIT", "WAITING", "REFUSED", "LARGEST USERS"];
   context.stdout.write(table([head, ...rows]));
-  const { usedBytes = 0, quotaBytes, usedKeyBytes = 0, keyQuotaBytes } =
+  const { usedBytes, quotaBytes, usedKeyBytes, keyQuotaBytes } =
     members.find(({ status }) => status)?.status ?? {};
-  if (quotaBytes !== undefined) {
-    const share = `${bytesText(usedBytes)} of the cluster's quota of ${bytesText(quotaBytes)}`;
-    context.stdout.write(`\nAll items take ${share}.\n`);
+  if (usedBytes !== undefined) {
+    const share = quotaBytes ? ` of the cluster's quota of ${bytesText(quotaBytes)}` : "";
+    context.stdout.write(`\nAll items take ${bytesText(usedBytes)}${share}.\n`);
   }
-  if (keyQuotaBytes !== undefined) {
-    const share = `${bytesText(usedKeyBytes)} of its quota for keys of ${bytesText(keyQuotaBytes)}`;
-    context.stdout.write(`Their keys take ${share}.\n`);
+  if (usedKeyBytes !== undefined) {
+    const share = keyQuotaBytes ? ` of its quota for keys of ${bytesText(keyQuotaBytes)}` : "";
+    context.stdout.write(`Their keys take ${bytesText(usedKeyBytes)}${share}.\n`);
   }
   if (quotas.length > 0) context.stdout.write(`\n${quotaTable(quotas)}`);
 }

@@ -19,7 +19,7 @@ Deno.test("drain says that a node is safe to stop, or why it is not", () =>
     assert.match(status.stdout, /\nn1 is drained: it serves no clients until it restarts\.\n/);
     assert.equal(status.exit, 0);
     const back = await keva("drain", "n1", "--undo");
-    assert.deepEqual(back, { exit: 0, stdout: "n1 is in service.\n", stderr: "" });
+    assert.deepEqual(back, { exit: 0, stdout: "n1 is no longer drained.\n", stderr: "" });
     assert.equal((await keva("put", "k", "v")).exit, 0);
 
     await cluster.stop("n3");
@@ -27,7 +27,7 @@ Deno.test("drain says that a node is safe to stop, or why it is not", () =>
     assert.deepEqual([needed.exit, needed.stdout], [1, ""]);
     assert.match(
       needed.stderr,
-      /^keva: without n1, . of 3 nodes would be up with all data, and writes need 2: .*n3 cannot be reached\. Let the other nodes catch up/,
+      /^keva: without n1, . of 3 nodes would be healthy and up to date, and writes need 2: .*n3 cannot be reached\. Let the other nodes catch up/,
     );
     assert.equal((await keva("put", "k", "w")).exit, 0);
     const unknown = await keva("drain", "n\x1b4");

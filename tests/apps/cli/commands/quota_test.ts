@@ -92,6 +92,7 @@ laptopTest(
     await laptop.ok(asTenant("lease grant 3600"));
     const usage = await laptop.ok(["usage"]);
     assert.match(usage, /\nall +leases +1 +100000 +0 +0 +ci: 1\n/);
+    assert.match(usage, /\nAll items take [^\n]+\nTheir keys take \d+ B\.\n/);
     assert.match(usage, /\n\nPREFIX +USED +QUOTA\na\/ .* 1 KiB\nb\/ .* 1 KiB$/);
     const { stdout } = await laptop.keva(["doctor"]);
     const [, command = ""] = /the prefix a\/ takes[^]*? keva (quota set a\/ \S+)/.exec(stdout) ??
