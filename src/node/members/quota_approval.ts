@@ -30,9 +30,11 @@ export class QuotaApproval {
   tick(quota: Quota | undefined): void {
     const { clock, raft, self, serving, state } = this.#parts;
     if (quota === undefined || this.allows(quota)) return serving.report({ tooSmall: null });
+    // Without a leader no quota can be approved, and stale reads may be all that is left.
+    if (raft.leader === null) return;
     const reason = lackOfRoom(state(), self, quota);
     serving.report({ tooSmall: reason !== null && { reason } });
-    if (clock.now() < this.#reviewAt || raft.leader === null) return;
+    if (clock.now() < this.#reviewAt) return;
     this.#reviewAt = Infinity;
     void this.#review(quota).then(() => this.#reviewAt = clock.now() + RETRY_MS);
   }

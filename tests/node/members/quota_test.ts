@@ -53,7 +53,9 @@ async function fill(cluster: SimCluster): Promise<number> {
 
 async function untilQuota(cluster: SimCluster, bytes: number): Promise<void> {
   await cluster.clock.until(() =>
-    cluster.running.every((id) => cluster.node(id).state.quotaBytes === bytes)
+    cluster.running.every((id) =>
+      cluster.node(id).state.quotaBytes === bytes && outageOf(cluster, id) === ""
+    )
   );
   await cluster.ready();
 }
@@ -135,6 +137,16 @@ Deno.test("a node that restarts too small is never ready, not even for a moment"
       assert.equal((await cluster.wait(service.ready())).ok, false, `seed ${seed}`);
     }
   }
+});
+
+Deno.test("a node that restarts too small and alone stays in service, for stale reads", async () => {
+  const cluster = await started([10_000, 10_000, 10_000]);
+  await fill(cluster);
+  for (const id of ["n2", "n3"]) cluster.crash(id);
+  await restart(cluster, "n1", 2_000);
+  await cluster.clock.advance(5_000);
+  assert.ok(cluster.node("n1").state.usedBytes > 2_000);
+  assert.equal(outageOf(cluster, "n1"), "");
 });
 
 Deno.test("if most voters are too small, they serve, and their quota applies", async () => {
