@@ -4,15 +4,18 @@
  */
 
 import assert from "node:assert/strict";
+import { MEMORY_BYTES_MIN } from "../../src/base/mod.ts";
 import { KevaClient } from "../../src/client/mod.ts";
 import type { ContinuousBackupStatus } from "../../src/model/wire/mod.ts";
 import { program } from "../support/needs.ts";
 import { freePort } from "../support/ports.ts";
 import { Route, TcpProxy } from "../support/tcp_proxy.ts";
 import { pause, until } from "../support/wait.ts";
+import { CONTROL_GROUPS, ControlGroup } from "./overload/control_group.ts";
 import { type Cluster, clusterTest, type Node } from "./support/cluster.ts";
 import { MINIO, Minio, MINIO_KEYS } from "./support/minio.ts";
 import { Operator, Page } from "./support/page.ts";
+import { output } from "./support/process.ts";
 
 const AGE = program("age", "age", "--version");
 const FAULT_MS = 1_000 * Number(Deno.env.get("E2E_FAULT_SECONDS") ?? 36);
@@ -176,3 +179,32 @@ async function writeWithFaults(cluster: Cluster, store: Route): Promise<Written[
   }
   return (await Promise.all(writers)).flat().sort((a, b) => a.revision - b.revision);
 }
+
+clusterTest("the changes of a bulk import are restored in the least memory of a node", {
+  nodes: 1,
+  needs: [CONTROL_GROUPS],
+}, async ({ cluster }) => {
+  const place = `${cluster.directory}/backup`;
+  Deno.mkdirSync(place);
+  addSettings(cluster, `[backup]\nto = "${place}"`);
+  await cluster.start();
+  await saved(cluster);
+  await using client = new KevaClient({
+    endpoints: [cluster.nodes[0]!.endpoint],
+    timeoutMs: 60_000,
+  });
+  const value = new Uint8Array(1_000_000).fill(1);
+  for (let key = 0; key < 250; key++) await client.put(`large/${key}`, value);
+  await saved(cluster, await client.revision());
+
+  await using group = new ControlGroup(MEMORY_BYTES_MIN);
+  const [shell = "", ...words] = group.launcher;
+  const init = ["init", "--from", place, "--no-serve", "-w", `${cluster.directory}/restored`];
+  const listen = ["--listen", `127.0.0.1:${freePort()},127.0.0.1:${freePort()}`];
+  const { code, stdout } = await output(shell, {
+    args: [...words, cluster.binary, ...init, ...listen],
+    env: { HOME: cluster.directory },
+  });
+  assert.equal(code, 0);
+  assert.match(new TextDecoder().decode(stdout), /It has the 250 items/);
+});

@@ -53,8 +53,8 @@ export type PlaceOptions = {
   readonly key?: string;
   /** Chooses among the clusters in the place. */
   readonly backupId?: string;
-  /** From this size on, the values of a replay go to `scratchDisk`. */
-  readonly memoryBytesMax?: number;
+  /** With 0, all values of a replay go to `scratchDisk`. */
+  readonly memoryBytes?: number;
   readonly scratchDisk?: Disk;
   readonly onSkipped?: (reason: string) => void;
 };

@@ -12,20 +12,23 @@ export type ScratchOptions = {
   readonly ports: { readonly disk: Disk; readonly clock: Clock; readonly hash: Hash };
   /** A folder that nothing else uses. What a killed process has left there is removed. */
   readonly path: string;
-  readonly memoryBytesMax?: number;
+  /** The memory of the process, if it is known. */
+  readonly memoryBytes?: number | undefined;
 };
 
-const MEMORY_BYTES_MAX = 128 * 1024 * 1024;
+const IN_MEMORY = { bytesMax: 128 * 1024 * 1024, share: 1 / 16 };
 
 /** Its methods throw {@link StoreError} if the disk fails. */
 export class Scratch {
   readonly values: ValueStore;
   readonly #options: ScratchOptions;
   readonly #files: UnlinkedFiles;
+  readonly #bytesMax: number;
   #isOnDisk = false;
 
   constructor(options: ScratchOptions) {
-    const { ports: { disk, clock, hash }, path } = this.#options = options;
+    const { ports: { disk, clock, hash }, path, memoryBytes = Infinity } = this.#options = options;
+    this.#bytesMax = Math.min(IN_MEMORY.bytesMax, IN_MEMORY.share * memoryBytes);
     this.#files = new UnlinkedFiles(disk);
     this.values = this.#guard(() => {
       this.#remove();
@@ -35,9 +38,9 @@ export class Scratch {
 
   /** Waits until more values may be added. */
   async room(): Promise<void> {
-    const { ports: { disk }, path, memoryBytesMax = MEMORY_BYTES_MAX } = this.#options;
+    const { ports: { disk }, path } = this.#options;
     if (!this.#isOnDisk) {
-      if (this.values.unwrittenBytes <= memoryBytesMax) return;
+      if (this.values.unwrittenBytes <= this.#bytesMax) return;
       this.#guard(() => disk.makeDirectory(path));
       this.#isOnDisk = true;
       this.values.fullDiskBytesMax = 0;

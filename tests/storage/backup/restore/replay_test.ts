@@ -111,7 +111,7 @@ Deno.test("replay: values that do not fit in memory go to files that nobody else
     return file;
   };
   const { revision, digest } = points[14]!;
-  assert.equal(await digestAt(disk, revision, { scratchDisk, memoryBytesMax: 0 }), digest);
+  assert.equal(await digestAt(disk, revision, { scratchDisk, memoryBytes: 0 }), digest);
   assert.deepEqual([opened > 0, scratchDisk.exists("/scratch")], [true, false]);
 });
 
