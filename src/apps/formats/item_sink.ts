@@ -68,10 +68,6 @@ function streaming(output: ExportWriter): ItemSink {
   let count = 0;
   return {
     add: (item) => output.write(formatItem(item, count++ === 0)),
-    restart() {
-      count = 0;
-      return output.restart();
-    },
     finish: () => output.finish(),
     abandon: () => output.abandon(),
   };
@@ -104,10 +100,6 @@ function collecting(
       throw new CommandError(
         `there is more than ${most}; name a longer prefix, or use --format jsonl`,
       );
-    },
-    restart() {
-      entries.length = bytes = 0;
-      return true;
     },
     async finish() {
       for (const { name } of entries.filter(({ ends }) => ends)) {

@@ -15,8 +15,6 @@ import type { App } from "../common/mod.ts";
 
 export interface ExportWriter {
   write(text: string): Promise<void> | void;
-  /** Discards what was written. Returns false if that is impossible. */
-  restart(): boolean;
   finish(): Promise<void>;
   abandon(): void;
 }
@@ -48,12 +46,6 @@ class FileOutput implements ExportWriter {
     const bytes = utf8(text);
     this.#file.writeAt(this.#offset, bytes);
     this.#offset += bytes.length;
-  }
-
-  restart(): boolean {
-    this.#file.truncate(0);
-    this.#offset = 0;
-    return true;
   }
 
   async finish(): Promise<void> {

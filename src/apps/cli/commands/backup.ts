@@ -19,7 +19,7 @@ import {
   unlessAborted,
   usageError,
 } from "../../../base/mod.ts";
-import { type BackupStream, type KevaClient, KevaError } from "../../../client/mod.ts";
+import type { BackupStream, KevaClient } from "../../../client/mod.ts";
 import type { Context } from "../context.ts";
 import {
   encryptionFor,
@@ -37,6 +37,7 @@ import {
 } from "../io/backup_options.ts";
 import { verifyCommand } from "./backup_verify.ts";
 import { connect } from "../connect/connect.ts";
+import { throughRestarts } from "../connect/through_restarts.ts";
 import { ProgressCounter } from "../io/counter.ts";
 import { forbidden, itemCountText } from "../../common/mod.ts";
 import { runInterruptibly } from "../io/interruption.ts";
@@ -50,7 +51,8 @@ const EPILOGUE = `
 A backup contains items, tokens, policy and remembered requests as of one moment, after all writes that
 were acknowledged before. It takes the permission admin. In a directory, the file is named after cluster,
 revision and time. It is there only once it was read back and checked, and replaces no other.
-If its node is drained or stops, it begins again at another one, except on standard output.
+If its node is drained or stops, it begins again as soon as an endpoint answers within a minute, unless it
+goes to standard output.
 
 s3://BUCKET/PREFIX is a directory in S3-compatible object storage. Endpoint, region and credentials come from
 [backup] in keva.toml, else from AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and
@@ -78,8 +80,6 @@ Examples:
   keva backup print shop.snap app/ | keva import --endpoints test:3801
   keva backup print s3://backups/shop app/ --at "2026-03-01 14:02:10"`;
 
-/** A rolling restart may break the download at one node after the other. */
-const ATTEMPTS_MAX = 5;
 const PRINTED_CHARACTERS = 64 * 1024;
 
 export function backupCommand(outer: Context) {
@@ -115,9 +115,11 @@ export function backupCommand(outer: Context) {
         async (signal) => {
           const encryption = chosen ??
             encryptionOfCluster(context, await recipientsOf(keva, signal));
-          return target === "-"
-            ? print(context, keva, { signal, encryption })
-            : saveAtAnyNode(context, keva, { target, signal, encryption });
+          return target === "-" ? print(context, keva, { signal, encryption }) : throughRestarts(
+            context,
+            signal,
+            (onData) => save(context, keva, { target, signal, encryption, onData }),
+          );
         },
       );
     });
@@ -207,29 +209,14 @@ type Target = {
   readonly encryption: Encryption | undefined;
 };
 
-async function saveAtAnyNode(
-  context: BackupContext,
-  keva: KevaClient,
-  target: Target,
-): Promise<void> {
-  for (let attempt = 1;; attempt++) {
-    try {
-      return await save(context, keva, target);
-    } catch (error) {
-      const isBroken = error instanceof KevaError && error.code === "connectionLost";
-      if (!isBroken || attempt === ATTEMPTS_MAX) throw error;
-      context.stderr.write("the connection broke, so the backup begins again\n");
-    }
-  }
-}
-
 async function save(
   context: BackupContext,
   keva: KevaClient,
-  { target, ...how }: Target,
+  { target, onData, ...how }: Target & { readonly onData: () => void },
 ): Promise<void> {
   const { store, name: given } = await openBackupDestination(context, target, how);
   const backup = await keva.backup({ signal: how.signal, clearText: true });
+  onData();
   const atMs = context.ports.clock.wallTime();
   const { cluster, revision } = backup;
   const id = backup.backupId ?? backup.origin ?? backup.clusterId;

@@ -1,12 +1,13 @@
 /** `keva export`: writes items as lines of JSON, or as configuration. */
 
 import { Argument } from "@commander-js/extra-typings";
-import { CommandError, DiskError, printableText, usageError } from "../../../base/mod.ts";
+import { DiskError, printableText, usageError } from "../../../base/mod.ts";
 import { asFolder, isLockKey } from "../../../model/mod.ts";
 import { type Consistency, type KevaClient, KevaError, type Moment } from "../../../client/mod.ts";
 import { isStandardOutput } from "../../../server/host/mod.ts";
 import type { Context } from "../context.ts";
 import { connect, type ConnectOptions } from "../connect/connect.ts";
+import { throughRestarts } from "../connect/through_restarts.ts";
 import {
   cannotWrite,
   type ExportedItem,
@@ -23,7 +24,7 @@ import {
   separatorOption,
 } from "../io/format_options.ts";
 import { ProgressCounter } from "../io/counter.ts";
-import { failIfPartial, failUnlessAccepted, itemCountText } from "../../common/mod.ts";
+import { failUnlessAccepted, itemCountText } from "../../common/mod.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { keyBase64Option, keyHexOption, parsePrefix } from "../io/key_argument.ts";
 import { warn } from "../io/messages.ts";
@@ -48,7 +49,7 @@ import { StandardOutput } from "../io/export_output.ts";
 const EPILOGUE = `
 All items are from the same moment. You must be allowed to read the whole prefix. A file or
 directory appears only when it is complete. Only you can read a new one; a replaced file keeps its
-owner, group, mode and symbolic link.
+owner, group, mode and symbolic link. If its nodes stop meanwhile, the export waits a minute for one.
 
 In the format jsonl, each line is an object with key, value, contentType and, if the item expires or
 has a lease, expiresMs. Binary keys and values are in base64 as key64 and value64. The other formats
@@ -146,10 +147,7 @@ async function exportItems(
   const counter = new ProgressCounter(context, { verb: "exported" });
   try {
     const client = await connect(context, options);
-    const [job, at] = [{ ...options, context, sink, counter, signal }, options.revision];
-    const revision = at === undefined || at === "now"
-      ? await writeWatched(client, job) ?? await writeListed(client, undefined, job)
-      : await writeListed(client, at, job);
+    const revision = await writeItems(client, { ...options, context, sink, counter, signal });
     await sink.finish();
     counter.clear();
     context.stderr.write(`exported ${itemCountText(counter.items)} as of revision ${revision}\n`);
@@ -189,7 +187,7 @@ type LeaseEnd = (id: string) => Promise<{ readonly expiresMs?: number }>;
  * expiry time instead. Otherwise an imported lock key would hold its lock forever.
  */
 function leaseEnds({ context, consistency }: Job, keva: KevaClient): LeaseEnd {
-  let known: Promise<ReadonlyMap<string, number>> | undefined;
+  let known: ReadonlyMap<string, number> | undefined;
   const read = async () => {
     try {
       return new Map((await keva.leases()).map(({ id, expiresMs }) => [id, expiresMs]));
@@ -201,7 +199,7 @@ function leaseEnds({ context, consistency }: Job, keva: KevaClient): LeaseEnd {
     }
   };
   return async (id) => ({
-    expiresMs: (await (known ??= read())).get(id) ?? context.ports.clock.wallTime(),
+    expiresMs: (known ??= await read()).get(id) ?? context.ports.clock.wallTime(),
   });
 }
 
@@ -213,45 +211,21 @@ async function add(item: ExportedItem, job: Job, leaseEnd: LeaseEnd): Promise<vo
   job.counter.add(key.length + value.length);
 }
 
-/**
- * Writes all items and returns their revision, or null if the caller may not watch them all. The
- * initial items of a watch are one state, and unlike the pages of a list they need no history.
- */
-async function writeWatched(keva: KevaClient, job: Job): Promise<number | null> {
-  try {
-    return await writeInitialItems(keva, job);
-  } catch (error) {
-    if (error instanceof KevaError && error.status === 403 && job.counter.items === 0) return null;
-    throw error;
-  }
-}
-
-async function writeInitialItems(keva: KevaClient, job: Job): Promise<number> {
-  const { prefix, consistency, sink, counter, signal } = job;
-  let leaseEnd = leaseEnds(job, keva);
-  const onPartial = failIfPartial(prefix);
-  for await (const event of keva.watch({ prefix, initial: true, consistency, signal, onPartial })) {
-    if (event.kind === "synced") return event.revision;
-    if (event.kind === "put") await add(event, job, leaseEnd);
-    else if (event.kind === "reset") {
-      if (!sink.restart()) throw new CommandError("the connection broke; run it again");
-      leaseEnd = leaseEnds(job, keva); // the new state may have newer leases
-      counter.items = counter.bytes = 0;
-    }
-  }
-  throw new CommandError("the watch ended before all items were sent; run it again");
-}
-
-/** Writes the items of a moment, or of now, and returns their revision. It needs only `read`. */
-async function writeListed(keva: KevaClient, at: Moment | undefined, job: Job): Promise<number> {
+/** Returns the revision of the items. All pages name it, so any node can serve the next one. */
+async function writeItems(keva: KevaClient, job: Job): Promise<number> {
   const { prefix, consistency, signal } = job;
+  const at = job.revision === "now" ? undefined : job.revision;
   const leaseEnd = leaseEnds(job, keva);
   const onPartial = failUnlessAccepted(prefix, job);
   const revision = await keva.revision({ at, signal, consistency });
-  for await (
-    const item of keva.list({ prefix, revision, consistency, values: true, signal, onPartial })
-  ) {
-    await add({ ...item, value: item.value as Uint8Array }, job, leaseEnd);
-  }
+  const all = { prefix, revision, consistency, values: true, signal, onPartial };
+  let after: Uint8Array | undefined;
+  await throughRestarts(job.context, signal, async (onData) => {
+    for await (const item of keva.list({ ...all, ...after && { after } })) {
+      onData();
+      await add({ ...item, value: item.value as Uint8Array }, job, leaseEnd);
+      after = item.key;
+    }
+  });
   return revision;
 }

@@ -187,17 +187,18 @@ function brokenBackup(whole: Uint8Array, headers: HeadersInit): Response {
   return new Response(body, { headers });
 }
 
-Deno.test("a backup whose connection breaks begins again", () =>
+Deno.test("a backup whose connection breaks begins again when its node is back", () =>
   withItems(async (cluster, disk) => {
     await on(cluster, ["backup", "/a.snap"], { disk });
     const [whole, headers] = [read(disk, "/a.snap"), { "keva-revision": "7" }];
     const { fetch } = fakeCluster(
       brokenBackup(whole, headers),
+      "refused",
       new Response(whole.slice(), { headers }),
     );
     const again = await on(cluster, ["backup", "/b.snap", CLEAR], { disk, overrides: { fetch } });
     assert.equal(again.exit, 0, again.stderr);
-    assert.match(again.stderr, /begins again/);
+    assert.match(again.stderr, /trying again for up to a minute: the connection/);
     assert.deepEqual(read(disk, "/b.snap"), whole);
   }));
 

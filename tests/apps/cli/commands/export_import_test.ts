@@ -11,7 +11,6 @@ import { until } from "../../../support/wait.ts";
 import { keva, world } from "../fake_context.ts";
 import { on, withCluster } from "../machines.ts";
 import { fakeCluster, problem } from "../../../client/fake_cluster.ts";
-import { eventStream, mark, put } from "../../../client/fake_events.ts";
 
 const BINARY = Uint8Array.from({ length: 256 }, (_, i) => i);
 
@@ -162,29 +161,35 @@ Deno.test("export makes no leased item permanent if the leases cannot be read", 
     assert.ok(JSON.parse(stdout).expiresMs <= Date.now());
   }));
 
-Deno.test("export starts a file again if the connection breaks, and fails on standard output", async () => {
-  const cut = () =>
-    fakeCluster(
-      eventStream([put("a", 1), put("b", 2)]),
-      eventStream([put("b", 3), mark("synced", 4)]),
-    );
-  const printed = await keva(["export"], { cluster: cut() });
-  assert.equal(printed.exit, 1);
-  assert.match(printed.stderr, /the connection broke; run it again/);
-  const disk = new MemoryDisk(systemClock());
-  const given = world({ args: ["export", "--file", "/f"], cluster: cut() });
-  const exit = await run({ ...given.context, ports: { ...given.context.ports, disk } });
-  assert.equal(exit, 0);
-  assert.equal(
-    new TextDecoder().decode(disk.read("/f", 1_000)),
-    '{"key":"b","value":"v3","contentType":"text/plain"}\n',
-  );
-});
+Deno.test("an export goes on with the same state after its node has restarted", () =>
+  withCluster(async (cluster) => {
+    const [node, client] = [cluster.node("n1"), cluster.node("n1").client()];
+    const keys = Array.from({ length: 1_500 }, (_, at) => `k/${1_000 + at}`);
+    for (const part of [keys.slice(0, 750), keys.slice(750)]) {
+      await client.txn({ then: part.map((key) => ({ op: "put", key, value: "v" })) });
+    }
+    let refusals = 0;
+    const fetch: typeof node.fetch = async (url, init) => {
+      if (refusals === 2 || !String(url).includes("after")) return await node.fetch(url, init);
+      refusals++;
+      await client.delete(keys.at(-1)!);
+      throw new TypeError("error sending request: client error (Connect): refused");
+    };
+    const { exit, stdout } = await keva(["export"], { cluster: { fetch } });
+    const exported = stdout.trim().split("\n").map((line) => JSON.parse(line).key);
+    assert.deepEqual([refusals, exit, exported], [2, 0, keys]);
+  }));
+
+/** The answers to the first two requests of an export: its revision, and a page with one item. */
+function firstPage(more = {}): Response[] {
+  const items = [{ key: "a", value: "v", contentType: "text/plain", revision: 1 }];
+  return [{ items: [] }, { items, ...more }].map((page) => Response.json({ revision: 2, ...page }));
+}
 
 Deno.test("export that fails creates no file and does not change an existing one", async () => {
   const disk = new MemoryDisk(systemClock());
   disk.open("/f", "create").close();
-  const cluster = fakeCluster(eventStream([put("a", 1)]), problem(403, { detail: "No." }));
+  const cluster = fakeCluster(...firstPage({ next64: "YQ" }), problem(403, { detail: "No." }));
   const given = world({ args: ["export", "--file", "/f"], cluster });
   const exit = await run({ ...given.context, ports: { ...given.context.ports, disk } });
   assert.deepEqual([exit, disk.list("/"), disk.read("/f", 9).length], [1, ["f"], 0]);
@@ -194,7 +199,7 @@ Deno.test("export reports a path that it cannot write to, and does not change it
   const directory = Deno.makeTempDirSync();
   const ports = { ...world().context.ports, disk: nativeDisk() };
   const exported = (file: string) => {
-    const cluster = fakeCluster(eventStream([put("a", 1), mark("synced", 2)]));
+    const cluster = fakeCluster(...firstPage());
     return keva(["export", "--file", file], { cluster, overrides: { ports } });
   };
   const cases = {

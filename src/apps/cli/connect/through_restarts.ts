@@ -1,0 +1,36 @@
+/** Keeps a long download going while nodes restart, even if the command has only one endpoint. */
+
+import { sleep, unlessAborted } from "../../../base/mod.ts";
+import { KevaError } from "../../../client/mod.ts";
+import type { Context } from "../context.ts";
+import { printNotice } from "../io/messages.ts";
+
+/** A rolling restart may break the download at one node after the other. */
+const BREAKS_MAX = 5;
+const RESTART_MS_MAX = 60_000;
+const RETRY_MS = 500;
+
+/**
+ * Calls `download` again after a failure that may pass, for up to a minute after it has last called
+ * `onData`. One that has never had data fails at once, because its endpoint is probably wrong.
+ */
+export async function throughRestarts<T>(
+  context: Context,
+  signal: AbortSignal,
+  download: (onData: () => void) => Promise<T>,
+): Promise<T> {
+  const { clock } = context.ports;
+  for (let [breaks, waitsUntil] = [0, -Infinity];;) {
+    let hasData = false;
+    try {
+      return await download(() => hasData = true);
+    } catch (error) {
+      if (!(error instanceof KevaError && error.isTemporary)) throw error;
+      if (hasData ? ++breaks === BREAKS_MAX : clock.now() >= waitsUntil) throw error;
+      if (hasData) {
+        printNotice(context, `trying again for up to a minute: ${error.message}`);
+        waitsUntil = clock.now() + RESTART_MS_MAX;
+      } else await unlessAborted(sleep(clock, RETRY_MS), signal);
+    }
+  }
+}
