@@ -2,10 +2,13 @@
 
 import { existsSync } from "node:fs";
 import { buildBinary, isSingleBinary } from "../tools/build.ts";
+import { bundleClient } from "../tools/bundle.ts";
 import { orUsage } from "../tools/command_line.ts";
+import { ROOT } from "../tools/paths.ts";
 import { BINARY } from "../tests/e2e/support/cluster.ts";
 import { etcdKind } from "./etcd/target.ts";
 import { floorKind } from "./floor/target.ts";
+import { CLIENT_BUNDLE } from "./keva/client_bundle.ts";
 import { kevaKind } from "./keva/target.ts";
 import { describeCommit, describeMachine } from "./machine.ts";
 import { type Options, optionsOf, PAGE_REPORT, USAGE } from "./options.ts";
@@ -28,6 +31,10 @@ async function main(options: Options): Promise<number> {
   }
   // A binary that E2E_BINARY names is used as it is.
   if (!Deno.env.has("E2E_BINARY")) await buildBinary();
+  if (options.plan.api === "libraries") {
+    const { code } = await bundleClient(ROOT);
+    await Deno.writeTextFile(CLIENT_BUNDLE, code);
+  }
   await Deno.mkdir(options.dir, { recursive: true });
   const kinds = await kindsOf(options);
   const directory = await Deno.makeTempDir({ dir: options.dir, prefix: "bench-" });

@@ -55,7 +55,7 @@ export async function fill(
 }
 
 export async function measure(target: Target, round: Round): Promise<Sample> {
-  const { nodes, generatorPid } = target;
+  const [{ nodes }, generatorPid] = [target, target.generatorPid(round.workload)];
   const leader = await target.leader();
   const edges: { nodes: Usage[]; generator: Usage }[] = [];
   const exact = (pid: number): Usage => ({ ...usageOf(pid), cpuSeconds: cpuSecondsOf(pid) });

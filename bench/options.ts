@@ -8,10 +8,11 @@ import { type Plan, planOf } from "./plan.ts";
 import { hasExperiments, type TargetName, TARGETS } from "./target.ts";
 
 export const USAGE =
-  `deno task bench [--quick] [--grpc | --page] [--only PATTERN] [--targets LIST | --against FILE] [FLAG…]
+  `deno task bench [--quick] [--grpc | --libraries | --page] [--only PATTERN] [FLAG…]
 
   --quick         only the rows with a goal, in fewer and shorter rounds
   --grpc          other rows, in which the same client uses etcd's API on Keva and on etcd
+  --libraries     other rows, in which programs on Node, Deno and Bun use Keva's client and etcd3
   --page          measures all published figures, and writes bench/report.json and the pages;
                   with --only, replaces some in a report of the same commit; with --json, writes
                   only that file
@@ -59,6 +60,7 @@ export function optionsOf(args: string[]): Options | undefined {
   const flags = parseFlags(args, {
     quick: "switch",
     grpc: "switch",
+    libraries: "switch",
     page: "switch",
     only: "text",
     targets: "text",
@@ -76,26 +78,28 @@ export function optionsOf(args: string[]): Options | undefined {
   if (targets !== undefined && against !== undefined) {
     throw new Error("--against and --targets exclude each other");
   }
-  if (page && (quick || flags.grpc || (targets ?? against) !== undefined)) {
-    throw new Error("--page excludes --quick, --grpc, --targets and --against");
+  if (flags.grpc && flags.libraries) throw new Error("--grpc and --libraries exclude each other");
+  const api = flags.grpc ? "grpc" : flags.libraries ? "libraries" : "own";
+  if (page && (quick || api !== "own" || (targets ?? against) !== undefined)) {
+    throw new Error("--page excludes --quick, --grpc, --libraries, --targets and --against");
   }
   const only = flags.only === undefined ? undefined : new RegExp(flags.only, "i");
   const plan = planOf({
     quick,
-    isGrpc: flags.grpc,
+    api,
     isPage: page,
     ...(only !== undefined && { only }),
     ...(keys !== undefined && { keys }),
     ...(rounds !== undefined && { rounds }),
     ...(seconds !== undefined && { measureMs: seconds * 1000 }),
   });
-  const experiments = (page ? PAGE_EXPERIMENTS : flags.grpc ? [] : EXPERIMENTS)
+  const experiments = (page ? PAGE_EXPERIMENTS : api === "own" ? EXPERIMENTS : [])
     .filter(({ name }) => only?.test(name) ?? page);
   const names: TargetName[] = against !== undefined
     ? ["keva", "other"]
     : targets?.split(",").map(targetName) ?? ["keva", "etcd"];
-  if (flags.grpc && !names.every(hasExperiments)) {
-    throw new Error("--grpc allows only keva and etcd in --targets");
+  if (api !== "own" && !names.every(hasExperiments)) {
+    throw new Error(`--${api} allows only keva and etcd in --targets`);
   }
   if (experiments.length > 0 && !names.some(hasExperiments)) {
     throw new Error(`"${experiments[0]!.name}" needs keva or etcd in --targets`);

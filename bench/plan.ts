@@ -1,13 +1,12 @@
 /** The rows of a run, their order and duration. */
 
 import type { Round } from "./measure.ts";
-import { allRows, hasGoal, KEYS, type Row } from "./rows.ts";
+import { allRows, type Api, hasGoal, KEYS, type Row } from "./rows.ts";
 import { type Data, type Workload, workloadName } from "./workload.ts";
 
 export type Plan = {
   readonly rows: readonly Row[];
-  /** Whether the rows use etcd's API on every target. */
-  readonly isGrpc: boolean;
+  readonly api: Api;
   /** The rounds of each row. The result is their median. */
   readonly rounds: number;
   /** The time before each measurement, for opening connections. */
@@ -17,7 +16,7 @@ export type Plan = {
 
 export type PlanOptions = {
   readonly quick: boolean;
-  readonly isGrpc?: boolean;
+  readonly api?: Api;
   /** Whether only the published rows can be selected. */
   readonly isPage?: boolean;
   /** Selects rows by name. */
@@ -35,14 +34,14 @@ const HANDSHAKE_MS = 6;
 const UNPUBLISHED = /90\/10|16 KiB/;
 
 export function planOf(options: PlanOptions): Plan {
-  const { quick, isGrpc = false, isPage = false, only, keys, rounds, measureMs } = options;
+  const { quick, api = "own", isPage = false, only, keys, rounds, measureMs } = options;
   const base = quick ? QUICK : THOROUGH;
-  const rows = allRows(keys ?? KEYS, isGrpc).filter((row) =>
+  const rows = allRows(keys ?? KEYS, api).filter((row) =>
     only === undefined ? !quick || hasGoal(row) : only.test(workloadName(row.workload))
   ).filter(({ workload }) => !isPage || !UNPUBLISHED.test(workloadName(workload)));
   return {
     rows,
-    isGrpc,
+    api,
     rounds: rounds ?? base.rounds,
     warmupMs: base.warmupMs,
     measureMs: measureMs ?? base.measureMs,
@@ -50,9 +49,9 @@ export function planOf(options: PlanOptions): Plan {
 }
 
 /** The names of all rows that the plan does not have. */
-export function leftOut({ rows, isGrpc }: Plan): string[] {
+export function leftOut({ rows, api }: Plan): string[] {
   const names = new Set(rows.map(({ workload }) => workloadName(workload)));
-  return allRows(KEYS, isGrpc).map(({ workload }) => workloadName(workload)).filter((name) =>
+  return allRows(KEYS, api).map(({ workload }) => workloadName(workload)).filter((name) =>
     !names.has(name)
   );
 }

@@ -6,6 +6,7 @@ import type { Shape } from "./target.ts";
 import type { Usage } from "./usage.ts";
 import {
   type Data,
+  RUNTIMES,
   type Setup,
   VALUE_BYTES,
   WATCHES,
@@ -13,7 +14,10 @@ import {
   workloadName,
 } from "./workload.ts";
 
-export type Measure = "perSecond" | "events" | "p50Ms" | "p99Ms" | "cpuMicros";
+export type Measure = "perSecond" | "events" | "p50Ms" | "p99Ms" | "cpuMicros" | "clientMicros";
+
+/** How the clients ask: by each system's own API, by etcd's on both, or by each system's library. */
+export type Api = "own" | "grpc" | "libraries";
 
 type Compared = { readonly measure: Measure; readonly goals: readonly Goal[] };
 
@@ -48,11 +52,8 @@ export const SHAPES: Readonly<Record<Setup, Shape>> = {
 /** More would take minutes to write when each write waits for a distant node. */
 const DISTANT_KEYS_MAX = 10_000;
 
-/**
- * The rows for each system's own API, or for etcd's. `keys` is the number of keys with values of the
- * default length.
- */
-export function allRows(keys: number, isGrpc: boolean): Row[] {
+/** `keys` is the number of keys with values of the default length. */
+export function allRows(keys: number, api: Api): Row[] {
   const usual: Workload = {
     data: { keys, valueBytes: VALUE_BYTES },
     readShare: 0,
@@ -64,7 +65,20 @@ export function allRows(keys: number, isGrpc: boolean): Row[] {
     workload: { ...usual, ...changes },
     compared: [...compared, { measure: "cpuMicros", goals: [] }],
   });
-  if (isGrpc) {
+  if (api === "libraries") {
+    const cost: Compared = { measure: "clientMicros", goals: [] };
+    const calls = (on: Partial<Workload>) =>
+      [0, 1].flatMap((readShare) => [
+        row({ ...on, readShare, clients: 1 }, rate(atLeast(1.1)), cost),
+        row({ ...on, readShare }, rate(atLeast(3)), cost),
+      ]);
+    return [
+      ...RUNTIMES.flatMap((library) => calls({ library })),
+      row({ library: "Node", updates: true, hot: true }, rate(), cost),
+      ...RUNTIMES.flatMap((library) => calls({ library, setup: "secure" })),
+    ];
+  }
+  if (api === "grpc") {
     const [even, ahead] = [rate(atLeast(1)), rate(atLeast(1.5))];
     return [
       row({ grpc: "key", clients: 1 }, even),
@@ -143,6 +157,7 @@ const UNIT: Readonly<Record<Measure, string>> = {
   p50Ms: "p50 ms",
   p99Ms: "p99 ms",
   cpuMicros: "CPU µs each",
+  clientMicros: "client's CPU µs each",
 };
 
 const VALUE: Readonly<Record<Measure, (sample: Sample) => number>> = {
@@ -151,6 +166,7 @@ const VALUE: Readonly<Record<Measure, (sample: Sample) => number>> = {
   p50Ms: ({ p50Ms }) => p50Ms,
   p99Ms: ({ p99Ms }) => p99Ms,
   cpuMicros: ({ cpuSecondsPer1000 }) => cpuSecondsPer1000 * 1000,
+  clientMicros: ({ generatorCpuSecondsPer1000 }) => generatorCpuSecondsPer1000 * 1000,
 };
 
 function rate(...goals: Goal[]): Compared {

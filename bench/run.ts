@@ -46,7 +46,7 @@ export async function* run(
       const memory = await fillAll({ ...plan, rows }, targets);
       samples.push(...await runRounds({ ...plan, rows }, targets));
       return setup ? [] : memory;
-    }, { isGrpc: plan.isGrpc, ...setup && SHAPES[setup] });
+    }, { isGrpc: plan.api === "grpc", ...setup && SHAPES[setup] });
     series.push(...rows.flatMap((row) => seriesOf(row, samples)), ...memory);
     yield report();
   }

@@ -88,8 +88,6 @@ export interface Target {
   /** The directory of the nodes' data. */
   readonly directory: string;
   readonly nodes: readonly TargetNode[];
-  /** The process of the load generator, whose CPU time is measured separately. */
-  readonly generatorPid: number;
   /** The ports for clients on 127.0.0.1. */
   readonly ports: readonly number[];
   /** The program of the nodes and of the commands. For Keva only. */
@@ -98,6 +96,8 @@ export interface Target {
   readonly operator?: HttpClient;
   /** Starts all stopped nodes. Resolves when all serve reads and writes. */
   start(): Promise<void>;
+  /** The process of the workload's load generator, whose CPU time is measured separately. */
+  generatorPid(workload: Workload): number;
   load(job: LoadJob, onEdge: OnEdge): Promise<Load>;
   /** The name of the leader. */
   leader(): Promise<string>;

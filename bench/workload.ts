@@ -15,6 +15,9 @@ export type Data = {
 
 export type Setup = "secure" | "2 ms apart" | "30 ms apart" | "one node";
 
+export const RUNTIMES = ["Node", "Deno", "Bun"] as const;
+export type Runtime = typeof RUNTIMES[number];
+
 export type Workload = {
   readonly data: Data;
   /** The share of reads: 0 for writes only, 1 for reads only. */
@@ -33,6 +36,10 @@ export type Workload = {
    * writes, and ends when `WATCHES` watches have received the event.
    */
   readonly grpc?: "key" | "prefix" | "compare" | "watch";
+  /** The runtime on which all clients share one instance of the system's library for JavaScript. */
+  readonly library?: Runtime;
+  /** Whether a write of the library reads a number, and stores the next one unless it has changed. */
+  readonly updates?: true;
 };
 
 export const VALUE_BYTES = 256;
@@ -45,15 +52,17 @@ const KIB = 1024;
 
 /** A unique name with all properties of the workload. */
 export function workloadName(workload: Workload): string {
-  const { data, readShare, clients, hot, perSecond, setup } = workload;
+  const { data, clients, hot, perSecond, setup, library } = workload;
   const size = data.valueBytes === VALUE_BYTES ? "" : ` of ${data.valueBytes / KIB} KiB`;
-  const kind = workload.grpc === undefined ? kindOf(readShare) : `gRPC ${callOf(workload)}`;
-  const what = `${setup ? `${setup}, ` : ""}${kind}${size}${hot ? " of one key" : ""}`;
+  const kind = workload.grpc === undefined ? kindOf(workload) : `gRPC ${callOf(workload)}`;
+  const what = `${setup ? `${setup}, ` : ""}${kind}${size}${hot ? " of one key" : ""}` +
+    (library ? ` on ${library}` : "");
   if (perSecond !== null) return `${what} at ${perSecond.toLocaleString("en")}/s`;
   return `${what}, ${clients} client${clients === 1 ? "" : "s"}`;
 }
 
-function kindOf(readShare: number): string {
+function kindOf({ readShare, updates }: Workload): string {
+  if (updates) return "updates";
   if (readShare === 0) return "writes";
   if (readShare === 1) return "reads";
   const reads = Math.round(readShare * 100);

@@ -1,6 +1,7 @@
 /** Certificates, users and a token for a cluster of etcd with TLS and authentication. */
 
 import { newCertificates } from "../../tests/e2e/support/tls.ts";
+import { USER } from "./user.ts";
 
 /** Writes the files that `tlsSettings` names, and returns the certificate of the authority. */
 export async function writeCertificates(directory: string): Promise<string> {
@@ -32,16 +33,16 @@ export async function enableAuth(url: string): Promise<string> {
     if (!response.ok) throw new Error(`etcd refused auth/${path}: ${await response.text()}`);
     return await response.json();
   };
-  const password = crypto.randomUUID();
-  for (const name of ["root", "bench"]) {
+  const { password } = USER;
+  for (const name of ["root", USER.name]) {
     await call("role/add", { name });
     await call("user/add", { name, password });
     await call("user/grant", { user: name, role: name });
   }
   for (const digit of "0123456789abcdef") {
     const perm = { permType: "READWRITE", key: btoa(digit), range_end: btoa(`${digit}~`) };
-    await call("role/grant", { name: "bench", perm });
+    await call("role/grant", { name: USER.name, perm });
   }
   await call("enable", {});
-  return (await call("authenticate", { name: "bench", password })).token;
+  return (await call("authenticate", USER)).token;
 }

@@ -8,7 +8,7 @@
 import { MessageReader } from "../../src/api/protobuf/codec.ts";
 import { type Connect, type Place, SharedProtocol } from "../load/connection.ts";
 import type { Job } from "../load/job.ts";
-import { serveJobs } from "../load/process.ts";
+import { serveJobs } from "../load/serve_jobs.ts";
 import type { Protocol, Session } from "../load/session.ts";
 import { KEY_BYTES, type Operation, type Workload } from "../workload.ts";
 import { Http2Connection } from "./http2.ts";

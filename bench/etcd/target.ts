@@ -6,7 +6,7 @@
 import { freePorts } from "../../tests/support/ports.ts";
 import { printed, RunningProcess } from "../../tests/e2e/support/process.ts";
 import { until } from "../../tests/support/wait.ts";
-import { LoadProcess } from "../load/process.ts";
+import { Generators } from "../load/process.ts";
 import { metricsOf } from "../metrics.ts";
 import { Relay } from "../relay.ts";
 import {
@@ -20,7 +20,7 @@ import {
   type TargetKind,
   type TargetNode,
 } from "../target.ts";
-import { BATCH_KEYS } from "../workload.ts";
+import { BATCH_KEYS, type Workload } from "../workload.ts";
 import { enableAuth, tlsSettings, writeCertificates } from "./guarded.ts";
 import { findEtcd, findEtcdctl } from "./install.ts";
 
@@ -58,7 +58,10 @@ class EtcdTarget implements Target {
   readonly #binary: string;
   readonly #shape: Shape;
   readonly #members: readonly Member[];
-  readonly #generator = new LoadProcess(new URL("./load.ts", import.meta.url).href);
+  readonly #generators = new Generators(
+    import.meta.resolve("./load.ts"),
+    import.meta.resolve("./library.ts"),
+  );
   readonly #processes = new Map<string, RunningProcess>();
   readonly #relays: Relay[] = [];
   #ca: string | undefined;
@@ -93,8 +96,8 @@ class EtcdTarget implements Target {
     });
   }
 
-  get generatorPid(): number {
-    return this.#generator.pid;
+  generatorPid(workload: Workload): number {
+    return this.#generators.of(workload).pid;
   }
 
   get ports(): readonly number[] {
@@ -111,7 +114,7 @@ class EtcdTarget implements Target {
   }
 
   load(job: LoadJob, onEdge: OnEdge): Promise<Load> {
-    return this.#generator.run(
+    return this.#generators.run(
       { job, ports: this.ports, token: this.#token, ca: this.#ca },
       onEdge,
     );
@@ -154,7 +157,7 @@ class EtcdTarget implements Target {
 
   async stop(): Promise<void> {
     const processes = [...this.#processes.values()];
-    await Promise.all([this.#generator.stop(), ...processes.map((process) => process.kill())]);
+    await Promise.all([this.#generators.stop(), ...processes.map((process) => process.kill())]);
     await Promise.all(this.#relays.splice(0).map((relay) => relay.close()));
   }
 

@@ -11,7 +11,7 @@ import { Http2Connection } from "../etcd/http2.ts";
 import { KvCall, revisionOf } from "../etcd/kv.ts";
 import { SharedProtocol } from "../load/connection.ts";
 import type { Job } from "../load/job.ts";
-import { serveJobs } from "../load/process.ts";
+import { serveJobs } from "../load/serve_jobs.ts";
 import type { Protocol, Session } from "../load/session.ts";
 import { connectFrom } from "../load/socket.ts";
 

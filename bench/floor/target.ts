@@ -39,7 +39,7 @@ class FloorTarget implements Target {
     return [...this.#processes].map(([name, { pid }]) => ({ name, pid }));
   }
 
-  get generatorPid(): number {
+  generatorPid(): number {
     return this.#generator.pid;
   }
 

@@ -7,7 +7,7 @@
  */
 
 import { connectTo } from "../load/connection.ts";
-import { serveJobs } from "../load/process.ts";
+import { serveJobs } from "../load/serve_jobs.ts";
 import { type Protocol, randomValue, type Session, valueFault } from "../load/session.ts";
 import { KEY_BYTES, type Operation } from "../workload.ts";
 import { HttpClient } from "./http_client.ts";

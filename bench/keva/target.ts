@@ -7,7 +7,7 @@ import { member } from "../../tests/e2e/support/members.ts";
 import { output } from "../../tests/e2e/support/process.ts";
 import { freePorts } from "../../tests/support/ports.ts";
 import { GUARDED, SECURED, tokenFor, writeCertificates, writePolicy } from "./guarded.ts";
-import { LoadProcess } from "../load/process.ts";
+import { Generators } from "../load/process.ts";
 import { metricsOf } from "../metrics.ts";
 import { Relay } from "../relay.ts";
 import {
@@ -21,6 +21,7 @@ import {
   type TargetKind,
   type TargetNode,
 } from "../target.ts";
+import type { Workload } from "../workload.ts";
 
 export async function kevaKind(
   name: "keva" | "other" = "keva",
@@ -54,7 +55,7 @@ class KevaTarget implements Target {
   readonly #relays = new Map<Node, { readonly port: number; readonly relay: Relay }>();
   #lacksToken: boolean;
   #token: string | undefined;
-  readonly #generator: LoadProcess;
+  readonly #generators: Generators;
 
   constructor(
     { name, binary, directory, settings = "", alone, isGrpc, secure, roundTripMs }: KevaOptions,
@@ -72,7 +73,10 @@ class KevaTarget implements Target {
       ...roundTripMs !== undefined && { dialed: (_, to) => this.#relayPort(to, roundTripMs) },
     });
     const script = isGrpc ? "../etcd/load.ts" : "./load.ts";
-    this.#generator = new LoadProcess(new URL(script, import.meta.url).href);
+    this.#generators = new Generators(
+      import.meta.resolve(script),
+      import.meta.resolve("./library.ts"),
+    );
     this.#lacksToken = secure === true;
   }
 
@@ -80,8 +84,8 @@ class KevaTarget implements Target {
     return this.#cluster.nodes.map(({ name, running }) => ({ name, pid: running.pid }));
   }
 
-  get generatorPid(): number {
-    return this.#generator.pid;
+  generatorPid(workload: Workload): number {
+    return this.#generators.of(workload).pid;
   }
 
   get ports(): readonly number[] {
@@ -103,8 +107,8 @@ class KevaTarget implements Target {
   }
 
   load(job: LoadJob, onEdge: OnEdge): Promise<Load> {
-    const ca = this.#caCerts?.[0];
-    return this.#generator.run({ job, ports: this.ports, token: this.#token, ca }, onEdge);
+    const tls = this.#caCerts && { ca: this.#caCerts[0], caFile: `${this.directory}/ca.pem` };
+    return this.#generators.run({ job, ports: this.ports, token: this.#token, ...tls }, onEdge);
   }
 
   async leader(): Promise<string> {
@@ -127,7 +131,7 @@ class KevaTarget implements Target {
   }
 
   async stop(): Promise<void> {
-    await Promise.all([this.#generator.stop(), this.#cluster.close()]);
+    await Promise.all([this.#generators.stop(), this.#cluster.close()]);
     const closed = [...this.#relays.values()].map(({ relay }) => relay.close());
     this.#relays.clear();
     await Promise.all(closed);

@@ -14,6 +14,8 @@ export type Job = {
   readonly token?: string | undefined;
   /** The certificate of the authority, if the nodes use TLS. */
   readonly ca?: string | undefined;
+  /** The file that has it, for a library that wants one. */
+  readonly caFile?: string | undefined;
 };
 
 /** Enough to send a request within milliseconds after a node has started. */

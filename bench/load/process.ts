@@ -1,16 +1,13 @@
-/**
- * The process of a load generator. Each line of its standard input is a job. It prints a line at the
- * beginning and at the end of a round, and one with the result.
- */
+/** Starts the processes of load generators, and sends them jobs. */
 
+import { existsSync } from "node:fs";
+import { BUN_PROGRAM } from "../../tests/support/runtimes.ts";
+import { fileURLToPath } from "node:url";
 import { ROOT } from "../../tools/paths.ts";
 import { type Load, type LoadJob, type OnEdge, START_MS_MAX } from "../target.ts";
-import { type Job, runJob } from "./job.ts";
-import type { Protocol } from "./session.ts";
-
-type Event =
-  | { readonly kind: "begin" | "end" }
-  | { readonly kind: "done"; readonly load: Load };
+import type { Runtime, Workload } from "../workload.ts";
+import type { Job } from "./job.ts";
+import type { Event } from "./serve_jobs.ts";
 
 /** How much longer than planned a job may take, because it waits for pending requests. */
 const PATIENCE_MS = 120_000;
@@ -24,29 +21,48 @@ const NET = "--allow-net=127.0.0.1,127.0.0.2";
 /** Needed to start its worker. */
 const READ_OWN_CODE = `--allow-read=${ROOT}/bench`;
 
-/** Runs in the process of the load generator, until standard input ends. */
-export async function serveJobs(open: (job: Job) => Protocol): Promise<void> {
-  for await (const line of linesOf(Deno.stdin.readable)) {
-    const job: Job = JSON.parse(line);
-    const load = await runJob(job, open(job), (kind) => tell({ kind }));
-    tell({ kind: "done", load });
+const BARE = [Deno.execPath(), "run", "--quiet", "--no-check", NET, READ_OWN_CODE];
+const COMMANDS: Readonly<Record<Runtime, readonly string[]>> = {
+  Node: ["node"],
+  Deno: [Deno.execPath(), "run", "--quiet", "--no-check", "--allow-all"],
+  Bun: [existsSync(BUN_PROGRAM) ? BUN_PROGRAM : "bun"],
+};
+
+/** The generators of one target. Those with its library start when a workload needs them. */
+export class Generators {
+  readonly #libraryScript: string;
+  readonly #running = new Map<Runtime | undefined, LoadProcess>();
+
+  constructor(script: string, libraryScript: string) {
+    this.#libraryScript = libraryScript;
+    this.#running.set(undefined, new LoadProcess(script));
+  }
+
+  of({ library }: Pick<Workload, "library"> = {}): LoadProcess {
+    const start = () => new LoadProcess(this.#libraryScript, library);
+    return this.#running.getOrInsertComputed(library, start);
+  }
+
+  run(job: Job, onEdge: OnEdge): Promise<Load> {
+    return this.of(job.job.kind === "round" ? job.job.workload : {}).run(job, onEdge);
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.#running.values().map((generator) => generator.stop()));
   }
 }
 
-function tell(event: Event): void {
-  const line = new TextEncoder().encode(`${JSON.stringify(event)}\n`);
-  for (let at = 0; at < line.length;) at += Deno.stdout.writeSync(line.subarray(at));
-}
-
-/** Used by the benchmark to start a generator and to send it one job at a time. */
+/** One generator, which gets one job at a time. */
 export class LoadProcess {
   readonly #child: Deno.ChildProcess;
   readonly #input: WritableStreamDefaultWriter<Uint8Array>;
   readonly #events: AsyncGenerator<string>;
 
-  constructor(script: string) {
-    this.#child = new Deno.Command(Deno.execPath(), {
-      args: ["run", "--quiet", "--no-check", NET, READ_OWN_CODE, script],
+  /** `script` is a URL. Without a `runtime`, it runs on Deno with few permissions. */
+  constructor(script: string, runtime?: Runtime) {
+    const [program = "", ...args] = runtime ? COMMANDS[runtime] : BARE;
+    this.#child = new Deno.Command(program, {
+      args: [...args, fileURLToPath(script)],
       stdin: "piped",
       stdout: "piped",
       stderr: "inherit",

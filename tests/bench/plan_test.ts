@@ -51,6 +51,19 @@ Deno.test("--only selects rows by name, also those that --quick leaves out", () 
   assert.deepEqual(dataOf(plan).map(({ valueBytes }) => valueBytes), [16_384]);
 });
 
+Deno.test("--libraries selects rows for each runtime, with the client's CPU time", () => {
+  const { plan, experiments } = optionsOf(["--libraries", "--only", "reads on .*, 64"])!;
+  assert.deepEqual(
+    namesOf(plan),
+    ["", "secure, "].flatMap((setup) =>
+      ["Node", "Deno", "Bun"].map((runtime) => `${setup}reads on ${runtime}, 64 clients`)
+    ),
+  );
+  assert.match(seriesOf(plan.rows[0]!, [])[1]?.name ?? "", /: client's CPU µs each$/);
+  assert.deepEqual(experiments, []);
+  assert.throws(() => optionsOf(["--libraries", "--grpc"]), /exclude each other/);
+});
+
 Deno.test("--grpc selects other rows, each with a goal, and no experiments", () => {
   const { plan, experiments } = optionsOf(["--grpc", "--only", "."])!;
   assert.deepEqual(namesOf(plan), [

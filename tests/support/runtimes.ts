@@ -23,6 +23,7 @@ function at(program: string): Pick<Runtime, "program" | "needs"> {
   return { program, needs: [installed(program)] };
 }
 
+export const BUN_PROGRAM = `${TOOLS}/@oven/bun-linux-x64/bin/bun`;
 const BUN = { run: [], test: ["test", "--timeout=60000"] };
 
 export const RUNTIMES: readonly Runtime[] = [
@@ -35,5 +36,5 @@ export const RUNTIMES: readonly Runtime[] = [
     test: ["test", "-A", "--no-check"],
   },
   { name: "Bun 1.3", ...at(`${CACHE}/bun/bin/bun`), ...BUN },
-  { name: "Bun 1.5", ...at(`${TOOLS}/@oven/bun-linux-x64/bin/bun`), ...BUN },
+  { name: "Bun 1.5", ...at(BUN_PROGRAM), ...BUN },
 ];
