@@ -17,6 +17,7 @@ import {
   gunzip,
   hideVariables,
   keepDebuggerClosed,
+  preopenCgroupFiles,
   prepareAclCopy,
   realPorts,
   relaunchAsChildIfPid1,
@@ -46,6 +47,7 @@ Deno.env.set("DENO_TLS_CA_STORE", "");
 const noProxy = Deno.env.get("NO_PROXY") ?? Deno.env.get("no_proxy") ?? "";
 Deno.env.set("NO_PROXY", `${noProxy},localhost,127.0.0.0/8,::1,0.0.0.0,::`);
 
+preopenCgroupFiles();
 if (commandMayStartNode(process.args)) runPrivilegedSetup();
 else prepareAclCopy();
 if (!needsSubprocessPermission(process.args)) await revokeSpawnPermissions();

@@ -18,6 +18,7 @@ export * from "./file_copies.ts";
 export * from "./half_sip_hash.ts";
 export * from "./limits.ts";
 export * from "./memory_budget.ts";
+export { MemoryGuard } from "./memory_guard.ts";
 export * from "./meters.ts";
 export * from "./order.ts";
 export * from "./output.ts";

@@ -18,7 +18,6 @@ export {
 } from "./core/options.ts";
 export { findVersion, valueWrittenBy } from "./maintenance/repair.ts";
 export { nameTakenText } from "./members/admission.ts";
-export { MemoryGuard } from "./core/memory_guard.ts";
 export { budgetOf } from "./core/options.ts";
 export { capacityOf, ownQuota } from "./members/own_quota.ts";
 export { decodePeerBootRecords } from "./members/peer_starts.ts";

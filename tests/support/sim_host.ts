@@ -17,7 +17,12 @@ import {
 } from "../../src/base/mod.ts";
 
 /** The sizes that a machine reports. Without them a node has no disk reserve and no default quota. */
-export type Machine = { readonly diskBytes: number; readonly memoryBytes: number };
+export type Machine = {
+  readonly diskBytes: number;
+  readonly memoryBytes: number;
+  /** What the process holds when the node starts. */
+  readonly garbageBytes?: number;
+};
 
 export const LARGE_MACHINE: Machine = { diskBytes: 2 ** 40, memoryBytes: 2 ** 33 };
 
@@ -49,9 +54,10 @@ export class SimHost {
     spareFiles: (enough) => enough,
     memoryLimitBytes: () => this.#machine?.memoryBytes,
     returnMemory: () => {},
-    freeMemoryNow: () => {},
-    privateBytes: () => 0,
+    freeMemoryNow: () => void (this.#isCollected = true),
+    privateBytes: () => this.#isCollected ? 0 : this.#machine?.garbageBytes ?? 0,
   } satisfies Required<Process>;
+  #isCollected = false;
   readonly #machine: Machine | undefined;
   /** How many milliseconds the wall clock of this machine is ahead. */
   wallOffsetMs = 0;

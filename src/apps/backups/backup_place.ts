@@ -20,13 +20,11 @@ import {
 import {
   CommandError,
   ignoreDiskError,
-  memoryBudget,
   orThrow,
   printableText,
   usageError,
 } from "../../base/mod.ts";
 import { type BackupLocation, type Moment, timeText } from "../../model/mod.ts";
-import { MemoryGuard } from "../../node/mod.ts";
 import { readIdentities } from "./age_keys.ts";
 import {
   backupLocation,
@@ -249,17 +247,13 @@ export async function withScratch<T>(
   given: string | undefined,
   use: (scratch: Scratch) => Promise<T>,
 ): Promise<T> {
-  // A restore must work within the memory limit of the node that it is for.
   const memoryBytes = ports.process.memoryLimitBytes?.();
-  const guard = new MemoryGuard(ports, memoryBudget({ memoryBytes }).markBytes);
   try {
     const path = given ?? `${temporaryDirectory}/keva-replay-${ports.random.bytes(8).toHex()}`;
     const scratch = new Scratch({ ports, path, memoryBytes });
     return await use(scratch).finally(() => scratch.close());
   } catch (error) {
     throw error instanceof StoreError ? new CommandError(error.message) : error;
-  } finally {
-    guard.close();
   }
 }
 

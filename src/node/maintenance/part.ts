@@ -1,7 +1,7 @@
 /** The part that checks, repairs, cleans and erases files, and gives memory back. */
 
+import { MemoryGuard } from "../../base/mod.ts";
 import { Cleaner } from "./cleaner.ts";
-import { MemoryGuard } from "../core/memory_guard.ts";
 import type { MemoryReleaseScheduler } from "../core/memory_return.ts";
 import type { StateDigestComparer } from "../integrity/digests.ts";
 import { Eraser } from "./eraser.ts";
@@ -59,7 +59,7 @@ export class MaintenancePart {
   close(): Promise<unknown> {
     this.repair.close();
     this.#context.memory.close();
-    this.#guard.close();
+    this.#guard[Symbol.dispose]();
     return Promise.all([this.scrubber.close(), this.eraser.close()]);
   }
 }

@@ -8,6 +8,7 @@ import {
   listenFailureText,
   type Log,
   type MemoryBudget,
+  MemoryGuard,
   NetworkError,
   ok,
   peerAddressOf,
@@ -68,6 +69,9 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
   const { segmentBytes, busyFilesMax, neverBlocks } = options.storage;
   const budget = budgetOf(options.storage, ports.process);
   warnOfMemory(options, budget);
+  // The mark is lower than that of the running node, because checking a snapshot makes much garbage
+  // without a pause, and a restore in the same process may have left more.
+  using _guard = new MemoryGuard(ports, budget.markBytes / 2);
   const values = {
     fileBytes: Math.min(segmentBytes, limits.valueFileBytesMax),
     cacheBytes: budget.shares.cache,

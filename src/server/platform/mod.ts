@@ -45,6 +45,7 @@ export { hideVariables, relaunchAsChildIfPid1 } from "./process/launcher.ts";
 export * from "./process/log.ts";
 export * from "./net/network.ts";
 export * from "./tls/outside.ts";
+export { preopenCgroupFiles } from "./process/control_group.ts";
 export * from "./process/privileges.ts";
 export * from "./process/process.ts";
 export * from "./random.ts";

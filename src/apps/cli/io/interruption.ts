@@ -3,7 +3,13 @@
  * it waits for a pipe or a disk, and at once on the second signal.
  */
 
-import { CommandError, EXIT_FAILED, type Timer, unlessAborted } from "../../../base/mod.ts";
+import {
+  CommandError,
+  EXIT_FAILED,
+  MemoryGuard,
+  type Timer,
+  unlessAborted,
+} from "../../../base/mod.ts";
 import { KevaError } from "../../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { printNotice } from "./messages.ts";
@@ -11,9 +17,11 @@ import { IncompleteCleanupError, onSignals } from "../../common/mod.ts";
 
 /** The time to clean up after a signal: less than the 10 s after which Docker kills a container. */
 const TIMEOUT_MS = 8_000;
+/** Garbage is collected above this share of the memory. A command may be slow, but must not be killed. */
+const MARK_SHARE = 0.6;
 
 /**
- * Runs `work`, and aborts it on SIGINT, SIGTERM or SIGHUP. It then fails with "interrupted; LEFT",
+ * Runs long `work` within the memory limit, and aborts it on SIGINT, SIGTERM or SIGHUP. It then fails with "interrupted; LEFT",
  * where `left` (or an {@link IncompleteCleanupError}) describes what remains on disk.
  */
 export async function runInterruptibly<T>(
@@ -26,13 +34,18 @@ export async function runInterruptibly<T>(
     beforeExit?.();
     context.exit(EXIT_FAILED);
   };
+  const { ports } = context;
+  using _guard = new MemoryGuard(
+    ports,
+    MARK_SHARE * (ports.process.memoryLimitBytes?.() ?? Infinity),
+  );
   const controller = new AbortController();
   let timer: Timer | undefined;
   const stopListening = onSignals(context, ["SIGINT", "SIGTERM", "SIGHUP"], (name) => {
     if (name === "SIGHUP" && context.ignoresHangUp) return;
     if (controller.signal.aborted) exit();
     controller.abort();
-    timer = context.ports.clock.after(TIMEOUT_MS, () => {
+    timer = ports.clock.after(TIMEOUT_MS, () => {
       printNotice(context, "interrupted while waiting; unfinished files may be left");
       exit();
     });

@@ -1,6 +1,5 @@
 /** Setup that needs all of Deno's permissions. A node runs it before it revokes some of them. */
 
-import { preopenCgroupFiles } from "./control_group.ts";
 import { prepareCountOfOpenFiles } from "./open_files.ts";
 import { prepareTrim } from "../workarounds/memory.ts";
 
@@ -13,7 +12,6 @@ const LIMIT_CALL = { parameters: ["i32", "buffer"], result: "i32" } as const;
 const OPEN_FILES_MAX = 1n << 20n;
 
 export function runPrivilegedSetup(): void {
-  preopenCgroupFiles();
   prepareCountOfOpenFiles();
   prepareTrim();
   // `deno run` raises the limit on open files by itself, but a compiled binary does not.

@@ -83,9 +83,9 @@ testWith("systemProcess takes the memory limit from the control group, or from t
 /** Prints the limit as the program sees it, before and after the file of its argument has changed. */
 const CHANGING = `
 import { revokeSpawnPermissions } from "${ROOT}/src/server/platform/process/process.ts";
-import { runPrivilegedSetup } from "${ROOT}/src/server/platform/process/privileges.ts";
+import { preopenCgroupFiles } from "${ROOT}/src/server/platform/process/control_group.ts";
 import { systemProcess } from "${ROOT}/src/server/platform/process/usage.ts";
-runPrivilegedSetup();
+preopenCgroupFiles();
 await revokeSpawnPermissions();
 const before = systemProcess.memoryLimitBytes();
 Deno.writeTextFileSync(Deno.args[0], Deno.readTextFileSync(Deno.args[0]).replace("1000", "2000"));

@@ -3,7 +3,7 @@
  * would let garbage and freed buffers pile up until the kernel ends the process.
  */
 
-import type { Clock, Process, Timer } from "../../base/mod.ts";
+import type { Clock, Process, Timer } from "./ports.ts";
 
 const MIB = 2 ** 20;
 /** About the most that a process can allocate. The next look is in time even at this rate. */
@@ -31,7 +31,7 @@ export class MemoryGuard {
     if (markBytes < Infinity) this.#look();
   }
 
-  close(): void {
+  [Symbol.dispose](): void {
     this.#timer?.cancel();
   }
 

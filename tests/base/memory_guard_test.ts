@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { MemoryGuard } from "../../../src/node/core/memory_guard.ts";
-import { VirtualClock } from "../../support/virtual_clock.ts";
+import { MemoryGuard } from "../../src/base/mod.ts";
+import { VirtualClock } from "../support/virtual_clock.ts";
 
 const MIB = 2 ** 20;
 const MARK_MIB = 200;
@@ -21,9 +21,8 @@ async function run(
       collections++;
     },
   };
-  const guard = new MemoryGuard({ clock, process }, MARK_MIB * MIB);
+  using _guard = new MemoryGuard({ clock, process }, MARK_MIB * MIB);
   await clock.advance(10_000);
-  guard.close();
   return { peakMib, collections };
 }
 
