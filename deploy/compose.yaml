@@ -19,6 +19,8 @@ x-replica: &replica
   # Without a limit, each replica would count on all the memory of the machine.
   mem_limit: 1g
   read_only: true
+  # A large revert needs temporary files.
+  environment: { TMPDIR: /var/lib/keva }
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   restart: unless-stopped

@@ -60,7 +60,7 @@ metadata:
     app.kubernetes.io/name: keva
   # Tells the chart whether an upgrade replaces the pods.
   annotations:
-    keva/pod-checksum: "49d9d21428e18846e2cb4f02a97f99437cc8cfa4bfaf3a8eece88f30d700d556"
+    keva/pod-checksum: "068b468d8575c48e812088d75d68bab9be6f48f2c50cf30b69c423bf30ed56c4"
 spec:
   # At least --size, which stays as it is when you scale.
   replicas: 3
@@ -120,6 +120,9 @@ spec:
             # this as "::".
             - name: KEVA_NETWORK_LISTEN
               value: 0.0.0.0
+            # A large revert needs temporary files, and only the volume is writable.
+            - name: TMPDIR
+              value: /var/lib/keva
           ports:
             - { name: clients, containerPort: 3801 }
             - { name: nodes, containerPort: 3811 }

@@ -17,6 +17,12 @@ const RECEIVE =
   console.log("listening");
   console.log(new TextDecoder().decode((await socket.receive())[0]))`;
 
+Deno.test("replicas with a read-only root keep temporary files on their volume", () => {
+  const text = (name: string) => Deno.readTextFileSync(`${ROOT}/deploy/${name}`);
+  assert.equal(parse(text("compose.yaml"))["x-replica"].environment.TMPDIR, "/var/lib/keva");
+  assert.match(text("kubernetes.yaml"), /name: TMPDIR\s+value: \/var\/lib\/keva\n/);
+});
+
 Deno.test("the recipes name the image of this version", () => {
   const paths = filesUnder("deploy", "docs/containers.md");
   const texts = paths.map((path) => Deno.readTextFileSync(`${ROOT}/${path}`)).join("\n");

@@ -127,6 +127,9 @@ spec:
             # this as "::".
             - name: KEVA_NETWORK_LISTEN
               value: 0.0.0.0
+            # A large revert needs temporary files, and only the volume is writable.
+            - name: TMPDIR
+              value: /var/lib/keva
             {{- range $key, $value := omit .Values.backup "existingSecret" }}
             {{- if $value }}
             - name: KEVA_BACKUP_{{ snakecase $key | upper }}

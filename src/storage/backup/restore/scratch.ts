@@ -73,6 +73,6 @@ export class Scratch {
 
   #error({ reason }: DiskError): StoreError {
     const path = printableText(this.#options.path);
-    return new StoreError(`cannot keep the values of the backup in ${path}: ${reason}`);
+    return new StoreError(`cannot keep temporary values in ${path}: ${reason}`);
   }
 }
