@@ -36,7 +36,7 @@ import {
   clusterIdOption,
 } from "../io/backup_options.ts";
 import { verifyCommand } from "./backup_verify.ts";
-import { connect } from "../connect/connect.ts";
+import { connectTo, resolveConnectionSettings } from "../connect/connect.ts";
 import { throughRestarts } from "../connect/through_restarts.ts";
 import { ProgressCounter } from "../io/counter.ts";
 import { forbidden, itemCountText } from "../../common/mod.ts";
@@ -105,7 +105,8 @@ export function backupCommand(outer: Context) {
         throw usageError("a backup is no text; send it to a file or a program");
       }
       const chosen = await encryptionFor(context, options);
-      const keva = await connect(context, options);
+      const cluster = await resolveConnectionSettings(context, options);
+      const keva = connectTo(context, cluster);
       // A node may run on this machine, and the backup should not slow down its answers.
       context.lowerPriority();
       const left = target === "-" ? "the output is incomplete" : "nothing was written";
@@ -117,8 +118,8 @@ export function backupCommand(outer: Context) {
             encryptionOfCluster(context, await recipientsOf(keva, signal));
           return target === "-" ? print(context, keva, { signal, encryption }) : throughRestarts(
             context,
-            signal,
-            (onData) => save(context, keva, { target, signal, encryption, onData }),
+            { target: cluster, signal },
+            (keva, onData) => save(context, keva, { target, signal, encryption, onData }),
           );
         },
       );

@@ -6,7 +6,7 @@ import { asFolder, isLockKey } from "../../../model/mod.ts";
 import { type Consistency, type KevaClient, KevaError, type Moment } from "../../../client/mod.ts";
 import { isStandardOutput } from "../../../server/host/mod.ts";
 import type { Context } from "../context.ts";
-import { connect, type ConnectOptions } from "../connect/connect.ts";
+import { type ConnectOptions, connectTo, resolveConnectionSettings } from "../connect/connect.ts";
 import { throughRestarts } from "../connect/through_restarts.ts";
 import {
   cannotWrite,
@@ -146,8 +146,7 @@ async function exportItems(
   const sink = openSink(appOf(context), { ...options, target, signal });
   const counter = new ProgressCounter(context, { verb: "exported" });
   try {
-    const client = await connect(context, options);
-    const revision = await writeItems(client, { ...options, context, sink, counter, signal });
+    const revision = await writeItems({ ...options, context, sink, counter, signal });
     await sink.finish();
     counter.clear();
     context.stderr.write(`exported ${itemCountText(counter.items)} as of revision ${revision}\n`);
@@ -211,16 +210,21 @@ async function add(item: ExportedItem, job: Job, leaseEnd: LeaseEnd): Promise<vo
   job.counter.add(key.length + value.length);
 }
 
+/** A page has about a MiB, which takes a while over a slow link. */
+const PAGE_MS_MIN = 60_000;
+
 /** Returns the revision of the items. All pages name it, so any node can serve the next one. */
-async function writeItems(keva: KevaClient, job: Job): Promise<number> {
-  const { prefix, consistency, signal } = job;
+async function writeItems(job: Job): Promise<number> {
+  const { context, prefix, consistency, signal } = job;
+  const target = await resolveConnectionSettings(context, job);
   const at = job.revision === "now" ? undefined : job.revision;
-  const leaseEnd = leaseEnds(job, keva);
   const onPartial = failUnlessAccepted(prefix, job);
-  const revision = await keva.revision({ at, signal, consistency });
-  const all = { prefix, revision, consistency, values: true, signal, onPartial };
+  const revision = await connectTo(context, target).revision({ at, signal, consistency });
+  const timeoutMs = Math.max(target.timeoutMs, PAGE_MS_MIN);
+  const all = { prefix, revision, consistency, values: true, timeoutMs, signal, onPartial };
   let after: Uint8Array | undefined;
-  await throughRestarts(job.context, signal, async (onData) => {
+  await throughRestarts(context, { target, signal }, async (keva, onData) => {
+    const leaseEnd = leaseEnds(job, keva);
     for await (const item of keva.list({ ...all, ...after && { after } })) {
       onData();
       await add({ ...item, value: item.value as Uint8Array }, job, leaseEnd);

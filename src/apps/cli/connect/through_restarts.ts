@@ -1,9 +1,10 @@
 /** Keeps a long download going while nodes restart, even if the command has only one endpoint. */
 
 import { sleep, unlessAborted } from "../../../base/mod.ts";
-import { KevaError } from "../../../client/mod.ts";
+import { type KevaClient, KevaError } from "../../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { printNotice } from "../io/messages.ts";
+import { type ClusterConnectionSettings, connectTo } from "./connect.ts";
 
 /** A rolling restart may break the download at one node after the other. */
 const BREAKS_MAX = 5;
@@ -16,14 +17,16 @@ const RETRY_MS = 500;
  */
 export async function throughRestarts<T>(
   context: Context,
-  signal: AbortSignal,
-  download: (onData: () => void) => Promise<T>,
+  { target, signal }: { readonly target: ClusterConnectionSettings; readonly signal: AbortSignal },
+  download: (keva: KevaClient, onData: () => void) => Promise<T>,
 ): Promise<T> {
   const { clock } = context.ports;
   for (let [breaks, waitsUntil] = [0, -Infinity];;) {
     let hasData = false;
+    // A node makes a new operator token at each start.
+    const token = target.isOperator && target.stored?.token?.() || target.token;
     try {
-      return await download(() => hasData = true);
+      return await download(connectTo(context, { ...target, token }), () => hasData = true);
     } catch (error) {
       if (!(error instanceof KevaError && error.isTemporary)) throw error;
       if (hasData ? ++breaks === BREAKS_MAX : clock.now() >= waitsUntil) throw error;

@@ -186,6 +186,13 @@ function firstPage(more = {}): Response[] {
   return [{ items: [] }, { items, ...more }].map((page) => Response.json({ revision: 2, ...page }));
 }
 
+Deno.test("a page of an export may take longer than a short request, as over a slow link", async () => {
+  const cluster = fakeCluster(...firstPage());
+  await keva(["export"], { cluster });
+  const seconds = cluster.calls.map(({ url }) => Number(new URL(url).searchParams.get("timeout")));
+  assert.deepEqual(seconds.map((one) => one > 20), [false, true]);
+});
+
 Deno.test("export that fails creates no file and does not change an existing one", async () => {
   const disk = new MemoryDisk(systemClock());
   disk.open("/f", "create").close();
