@@ -191,7 +191,7 @@ function outage(cluster: ClusterHealthView, member: Member): Finding {
     problem: `${id} serves no clients`,
     cause: `It says: ${status?.outage?.reason}.`,
     ...status?.outage?.isVoting
-      ? { fix: "Give it the room, and restart it. It still stores all data, so it may run out." }
+      ? { fix: "Give it more room soon, because it still stores all data. Then restart it." }
       : { fix: "Read its log; with systemd:", command: "journalctl -u keva -n 100", runOn: id },
     brief: `${id} serves no clients: ${status?.outage?.reason}`,
   };

@@ -540,5 +540,5 @@ Deno.test("diagnose: a node that only refuses clients counts towards the majorit
   const outage = { reason: "why", isPlanned: false, isVoting: true } as const;
   const { failed, tolerates, findings } = diagnose(clusterOf({ n2: { outage } }));
   assert.deepEqual([failed, tolerates, findings.map(({ kind }) => kind)], [[], 1, ["outage"]]);
-  assert.match(findings[0]?.fix ?? "", /^Give it the room/);
+  assert.match(findings[0]?.fix ?? "", /^Give it more room/);
 });

@@ -116,7 +116,8 @@ export function backupCommand(outer: Context) {
         async (signal) => {
           const encryption = chosen ??
             encryptionOfCluster(context, await recipientsOf(keva, signal));
-          return target === "-" ? print(context, keva, { signal, encryption }) : throughRestarts(
+          if (target === "-") return await print(context, keva, { signal, encryption });
+          await throughRestarts(
             context,
             { target: cluster, signal },
             (keva, onData) => save(context, keva, { target, signal, encryption, onData }),
