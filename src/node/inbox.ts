@@ -97,11 +97,12 @@ export class Inbox {
   }
 
   onPeerUp(peer: NodeId): void {
-    const { time, digests, raft, forks, reads, historyFetcher } = this.#loop.components;
+    const { time, digests, raft, forks, reads, historyFetcher, intake } = this.#loop.components;
     forks.connected(peer);
     time.connected(peer);
     historyFetcher.connected();
     digests.connected(peer);
+    intake.connected(peer);
     this.#loop.input(() => {
       raft.connected(peer);
       // This node has connected to its leader, or knows no leader. Either way it may have missed

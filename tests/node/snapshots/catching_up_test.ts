@@ -1,6 +1,7 @@
 /** What a follower tells readers and operators while it catches up. */
 
 import assert from "node:assert/strict";
+import { sleep } from "../../../src/base/mod.ts";
 import { servesClients } from "../../../src/model/mod.ts";
 import { diagnose } from "../../../src/model/diagnosis/mod.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
@@ -106,3 +107,21 @@ for (const from of ["the log", "a snapshot"] as const) {
     });
   }
 }
+
+Deno.test("catching up: a snapshot does not stall if the follower's own link comes up late", async () => {
+  const cluster = await SimCluster.started({ nodes: 3, snapshotEntries: 100 });
+  const { clock, network } = cluster;
+  const [leader, follower] = [await cluster.leader(), await cluster.follower()];
+  cluster.kill(follower);
+  for (let at = 0; at < VALUES; at++) valueOf(await cluster.put(leader, `${at}`, VALUE));
+  await cluster.wait(
+    Promise.all(Array.from({ length: 5_000 }, () => cluster.offer(leader, "b", ""))),
+  );
+  await clock.advance(2_000);
+  const own = network.on(follower);
+  const dial: typeof own.dial = (...all) => sleep(clock, 1_500).then(() => own.dial(...all));
+  network.on = () => ({ ...own, dial });
+  valueOf(await cluster.start(follower));
+  await clock.advance(3_000);
+  assert.equal(cluster.node(follower).applied, cluster.node(leader).applied);
+});

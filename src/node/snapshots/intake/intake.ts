@@ -52,6 +52,10 @@ export class SnapshotIntake {
     return this.#replies.receivedCount;
   }
 
+  connected(peer: NodeId): void {
+    this.#replies.connected(peer);
+  }
+
   onChunk(from: NodeId, chunk: SnapshotChunk): void {
     const { fullDisk, applier, replica, space, stage, raft: { term, commit } } = this.#context;
     if (chunk.term < term || this.#replies.isRefused(chunk)) return;

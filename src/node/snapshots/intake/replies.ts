@@ -1,6 +1,6 @@
 /** Answers the leader during a snapshot transfer, and passes the finished snapshot to Raft. */
 
-import type { SnapshotChunk } from "../../../consensus/peers/mod.ts";
+import type { SnapshotAck, SnapshotChunk } from "../../../consensus/peers/mod.ts";
 import type { NodeId } from "../../../consensus/raft/mod.ts";
 import { describeWithoutRemedy, type StorageError } from "../../../storage/mod.ts";
 import type { Applier } from "../../core/applier.ts";
@@ -26,6 +26,7 @@ export class Replies {
   readonly #context: IntakeContext;
   #refused: Attempt | undefined;
   #received = 0;
+  #last: { readonly to: NodeId; readonly ack: SnapshotAck } | undefined;
 
   constructor(context: IntakeContext) {
     this.#context = context;
@@ -42,6 +43,17 @@ export class Replies {
    */
   isRefused(chunk: SnapshotChunk): boolean {
     return isOf(chunk, this.#refused);
+  }
+
+  /**
+   * Repeats the last answer. The leader's link can be up before this node's, as after a restart, and
+   * the leader would wait for the lost answers until the transfer times out.
+   */
+  connected(peer: NodeId): void {
+    const { links, raft } = this.#context;
+    if (this.#last?.to === peer && this.#last.ack.term >= raft.term) {
+      links.send(peer, this.#last.ack);
+    }
   }
 
   /** Asks for the bytes from `offset` on. */
@@ -105,7 +117,8 @@ export class Replies {
     { term, snapshot: { position }, attempt }: SnapshotChunk,
     answer: { done: boolean; offset: number; refused?: string },
   ): void {
-    this.#context.links.send(to, { kind: "snapshotAck", term, position, attempt, ...answer });
+    this.#last = { to, ack: { kind: "snapshotAck", term, position, attempt, ...answer } };
+    this.#context.links.send(to, this.#last.ack);
   }
 }
 
