@@ -84,7 +84,8 @@ testWith(
   [HELM],
   async () => {
     const { StatefulSet, PrometheusRule } = await render("all", "-f", ALL_VALUES);
-    const [, ...env] = StatefulSet.spec.template.spec.containers[0].env;
+    const env = StatefulSet.spec.template.spec.containers[0].env
+      .filter(({ name }: Json) => !["NAMESPACE", "TMPDIR"].includes(name));
     const names = new Map(settings().map(({ variable, name }) => [variable, name]));
     assert.deepEqual(
       Object.fromEntries(env.map(({ name, value }: Json) => [names.get(name), value])),
