@@ -30,6 +30,12 @@ const BUFFER_FLAGS = "--external-memory-max-growing-factor=1.04" +
   ",--enforce-global-heap-limit,--maximum-global-heap-limit-factor=1024";
 
 /**
+ * Without this, a function with a long loop can be deoptimised at each call while V8 compiles it again,
+ * which takes long on a busy machine. Sorting the history then cost a twentieth of all CPU time.
+ */
+const COMPILER_FLAGS = "--osr-from-maglev=0";
+
+/**
  * For `deno compile` and `deno run`. No file in the working directory configures Deno. The datagram
  * socket for systemd (src/server/platform/process/systemd.ts) needs `--unstable-net`, and a node near its
  * memory limit needs `--expose-gc`.
@@ -37,16 +43,17 @@ const BUFFER_FLAGS = "--external-memory-max-growing-factor=1.04" +
 export const FLAGS = ["--quiet", "--no-config", "--no-lock", "--no-check", "--no-prompt"]
   .concat(
     "--unstable-net",
-    `--v8-flags=${HEAP_FLAGS},${GARBAGE_FLAGS},${BUFFER_FLAGS},--expose-gc`,
+    `--v8-flags=${HEAP_FLAGS},${GARBAGE_FLAGS},${COMPILER_FLAGS},${BUFFER_FLAGS},--expose-gc`,
   );
 
 /**
- * Adapts the flags to Deno 2.7. Its V8 lacks `GARBAGE_FLAGS`, and has to be told to count buffers.
+ * Adapts the flags to Deno 2.7. Its V8 lacks `GARBAGE_FLAGS` and `COMPILER_FLAGS`, and has to be told to
+ * count buffers.
  * @param {readonly string[]} flags
  */
 export function forDeno27(flags) {
   const own = "--heap-growing-percent=100,--external-memory-accounted-in-global-limit";
-  return flags.map((flag) => flag.replace(GARBAGE_FLAGS, own));
+  return flags.map((flag) => flag.replace(`${GARBAGE_FLAGS},${COMPILER_FLAGS}`, own));
 }
 
 /**

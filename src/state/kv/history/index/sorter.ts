@@ -30,6 +30,8 @@ export class ChangeSorter {
   #spare = new Uint32Array();
   #digits = new Uint16Array();
   readonly #counts = new Uint32Array(DIGITS);
+  /** The lowest and the highest digit of the part that is being divided. */
+  readonly #span = { lowest: 0, highest: 0 };
   /** A stack of parts of `#order`: start, end, and how many bytes their keys have in common. */
   readonly #parts: number[] = [];
 
@@ -92,53 +94,66 @@ export class ChangeSorter {
     return written;
   }
 
-  /** Divides a part by the digit at `depth`. Changes with the same digit keep their order. */
+  /**
+   * Divides a part by the digit at `depth`. Changes with the same digit keep their order. Each long
+   * loop ends a method of its own, because V8 compiles it before any code after it has ever run, and
+   * would then fall back to the interpreter at each call.
+   */
   #divide(
     keys: Uint8Array,
     { from, to, depth }: { from: number; to: number; depth: number },
   ): void {
-    const [lowest, highest] = this.#findDigits(keys, { from, to, depth });
+    this.#findDigits(keys, { from, to, depth });
+    const { lowest, highest } = this.#span;
     if (lowest === highest) return void this.#parts.push(from, to, depth + 1);
-    const order = this.#order;
-    const spare = this.#spare;
-    const digits = this.#digits;
     const counts = this.#counts;
     for (let digit = lowest; digit <= highest; digit++) counts[digit] = 0;
-    for (let at = from; at < to; at++) (counts[digits[at] as number] as number)++;
+    this.#countDigits(from, to);
     // Each count becomes the start of its part. The lowest digit ends up on top of the stack.
     for (let digit = highest, end = to; digit >= lowest; digit--) {
       const start = counts[digit] = end - (counts[digit] as number);
       if (start < end) this.#parts.push(start, end, depth + 1);
       end = start;
     }
-    for (let at = from; at < to; at++) {
-      order[(counts[digits[at] as number] as number)++] = spare[at] as number;
-    }
+    this.#place(from, to);
   }
 
-  /**
-   * Fills `#digits` and `#spare` for a part, and returns its lowest and highest digit. It is a method
-   * of its own, because V8 compiles a long loop before the code after it has ever run.
-   */
+  /** Fills `#digits`, `#spare` and `#span` for a part. */
   #findDigits(
     keys: Uint8Array,
     { from, to, depth }: { from: number; to: number; depth: number },
-  ): [number, number] {
+  ): void {
     const order = this.#order;
     const spare = this.#spare;
     const digits = this.#digits;
     const starts = this.#starts;
-    let lowest = DIGITS;
-    let highest = 0;
+    const span = this.#span;
+    span.lowest = DIGITS;
+    span.highest = -1;
     for (let at = from; at < to; at++) {
       const one = spare[at] = order[at] as number;
       const offset = (starts[one] as number) + depth;
       const digit = offset < (starts[one + 1] as number) ? (keys[offset] as number) + 1 : 0;
       digits[at] = digit;
-      if (digit < lowest) lowest = digit;
-      if (digit > highest) highest = digit;
+      if (digit < span.lowest) span.lowest = digit;
+      if (digit > span.highest) span.highest = digit;
     }
-    return [lowest, highest];
+  }
+
+  #countDigits(from: number, to: number): void {
+    const digits = this.#digits;
+    const counts = this.#counts;
+    for (let at = from; at < to; at++) (counts[digits[at] as number] as number)++;
+  }
+
+  #place(from: number, to: number): void {
+    const order = this.#order;
+    const spare = this.#spare;
+    const digits = this.#digits;
+    const counts = this.#counts;
+    for (let at = from; at < to; at++) {
+      order[(counts[digits[at] as number] as number)++] = spare[at] as number;
+    }
   }
 
   /** All changes in this part of `#order` have the same key. */
