@@ -130,12 +130,17 @@ export function memoryBudget(needs: MemoryNeeds = {}) {
   shares.state = memoryBytes < Infinity
     ? Math.max(leastBytes, memoryBytes - othersBytes)
     : Infinity;
+  // The larger these shares are, the more garbage one turn of the event loop can leave.
+  const untilCollectedBytes = (["bodies", "answers", "log"] as const).reduce(
+    (sum, name) => sum + Math.max(0, shares[name] - MEMORY_SHARES[name].leastMib * MIB),
+    shares.garbage / 2,
+  );
   return {
     ...limited,
     shares: shares as Readonly<typeof shares>,
     keyBytesMax: Math.floor(shares.state / KEY_COPIES / MIB) * MIB,
-    /** Above this, garbage is collected at once. The rest of its share is for the time until then. */
-    markBytes: memoryBytes < Infinity ? memoryBytes - shares.system - shares.garbage / 2 : Infinity,
+    /** Above this, garbage is collected at once. The rest is for what piles up until then. */
+    markBytes: memoryBytes - (memoryBytes < Infinity ? shares.system + untilCollectedBytes : 0),
     /** By how much the shares exceed the memory, because that is too little. */
     lackingBytes: memoryBytes < Infinity ? Math.max(0, othersBytes + leastBytes - memoryBytes) : 0,
   };

@@ -41,3 +41,8 @@ Deno.test("without a known memory, every limit is at its ceiling", () => {
     [limits.watchesMax, limits.bodyBytesInFlightMax, Infinity, Infinity],
   );
 });
+
+Deno.test("garbage is collected early enough for the bodies, answers and writes of one turn", () => {
+  const marks = [256, 1_024].map((mib) => memoryBudget({ memoryBytes: mib * 2 ** 20 }).markBytes);
+  assert.deepEqual(marks.map((bytes) => Math.round(bytes / 2 ** 20)), [212, 880]);
+});
