@@ -280,7 +280,7 @@ function overwritable(): { items: Items; overwrite: (before?: (slot: Slot) => vo
   return { items, overwrite };
 }
 
-Deno.test("A view that is read once keeps only what it or an older view has yet to read", () => {
+Deno.test("A view that is read once keeps only what it has yet to read, and no older view has", () => {
   for (const hasOlder of [false, true]) {
     const { items, overwrite } = overwritable();
     const views = new PointInTimeViews(items);
@@ -291,7 +291,8 @@ Deno.test("A view that is read once keeps only what it or an older view has yet 
     const changed = new Set<Slot>();
     for (let i = 0; i < 2_000; i++) changed.add(overwrite((at) => views.keep(at, items.at(at))));
     const unread = [...reading].map(({ key }) => items.find(key)).filter((at) => changed.has(at));
-    assert.deepEqual(new Set(view.kept.slots()), hasOlder ? changed : new Set(unread));
+    const kept = [...changed].filter((slot) => view.kept.has(slot, 0));
+    assert.deepEqual(new Set(kept), new Set(hasOlder ? [] : unread));
     view.close();
     assert.equal(views.keptBytes > 0, hasOlder);
   }

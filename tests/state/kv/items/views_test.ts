@@ -15,7 +15,7 @@ type Act = "put" | "delete" | "move";
 type Step =
   | { readonly act: Act; readonly key: number }
   | { readonly act: "open" }
-  | { readonly act: "close"; readonly which: number };
+  | { readonly act: "close" | "read"; readonly which: number };
 
 const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 6, arbitrary: fc.record({ act: fc.constant("put" as const), key: fc.nat(5) }) },
@@ -23,23 +23,68 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 2, arbitrary: fc.record({ act: fc.constant("move" as const), key: fc.nat(5) }) },
   { weight: 2, arbitrary: fc.record({ act: fc.constant("open" as const) }) },
   { weight: 1, arbitrary: fc.record({ act: fc.constant("close" as const), which: fc.nat(9) }) },
+  { weight: 2, arbitrary: fc.record({ act: fc.constant("read" as const), which: fc.nat(3) }) },
 );
 
 Deno.test("Views show what there was when they were opened, until they are closed (S13)", async () => {
   await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const state = new ReplicatedData(hash);
-      const open: { readonly view: PointInTimeView; readonly expected: string[] }[] = [];
+      const open: { view: PointInTimeView; rest: Generator<StoredItem>; expected: string[] }[] = [];
       for (const one of steps) {
-        if (one.act === "open") {
-          open.push({ view: state.views.open(state.applied), expected: present(state) });
+        // Long keys fill the chunks in which old versions are kept and freed.
+        if ("key" in one) apply(state, one.act, `k${one.key}`.padEnd(20_000));
+        else if (one.act === "open") {
+          const view = state.views.open(state.applied);
+          open.push({ view, rest: view.entriesOnce(), expected: present(state) });
         } else if (one.act === "close") open.splice(one.which, 1)[0]?.view.close();
-        else apply(state, one.act, `k${one.key}`);
+        else {
+          const { rest, expected } = open[one.which] ?? {};
+          const stored = rest?.next().value;
+          assert.equal(stored && textOf(stored), expected?.shift());
+        }
       }
-      for (const { view, expected } of open) assert.deepEqual(shown(view), expected);
+      for (const { rest, expected } of open) assert.deepEqual(Array.from(rest, textOf), expected);
     }),
     { numRuns: 500 },
   );
+});
+
+Deno.test("Closing a view frees the old versions that no other view needs", () => {
+  for (const closed of [0, 1]) {
+    const state = new ReplicatedData(hash);
+    const applyAll = (act: Act) => {
+      for (let key = 0; key < 2_000; key++) apply(state, act, `k${key}`.padEnd(1_000));
+    };
+    const open = () => ({ view: state.views.open(state.applied), expected: present(state) });
+    applyAll("put");
+    const views = [open()];
+    applyAll("move");
+    const onceBytes = state.views.keptBytes;
+    views.push(open());
+    applyAll("move");
+    views.splice(closed, 1)[0]?.view.close();
+    views.push(open());
+    assert.ok(state.views.keptBytes < 1.2 * onceBytes);
+    for (const { view, expected } of views) assert.deepEqual(shown(view), expected);
+  }
+});
+
+Deno.test("Views share an old version, so that closing one takes no memory", () => {
+  for (const closed of [0, 1]) {
+    const state = new ReplicatedData(hash);
+    const names = Array.from({ length: 2_000 }, (_, key) => `k${key}`.padEnd(1_000));
+    for (const name of names) apply(state, "put", name);
+    const expected = present(state);
+    const views = [state.views.open(state.applied), state.views.open(state.applied)];
+    for (const name of names) apply(state, "move", name);
+    const ownBytes = () => views.map(({ kept }) => kept.sizeBytes);
+    const before = ownBytes();
+    views[closed]?.close();
+    assert.deepEqual(ownBytes(), before);
+    assert.ok(state.views.keptBytes < 1.2 * 2_000 * 1_000);
+    assert.deepEqual(shown(views[1 - closed] as PointInTimeView), expected);
+  }
 });
 
 Deno.test("Views that are closed are not read", () => {
