@@ -6,7 +6,7 @@ import { asFolder, isLockKey } from "../../../model/mod.ts";
 import { type Consistency, type KevaClient, KevaError, type Moment } from "../../../client/mod.ts";
 import { isStandardOutput } from "../../../server/host/mod.ts";
 import type { Context } from "../context.ts";
-import { type ConnectOptions, connectTo, resolveConnectionSettings } from "../connect/connect.ts";
+import { type ConnectOptions, resolveConnectionSettings } from "../connect/connect.ts";
 import { throughRestarts } from "../connect/through_restarts.ts";
 import {
   cannotWrite,
@@ -50,6 +50,7 @@ const EPILOGUE = `
 All items are from the same moment. You must be allowed to read the whole prefix. A file or
 directory appears only when it is complete. Only you can read a new one; a replaced file keeps its
 owner, group, mode and symbolic link. If its nodes stop meanwhile, the export waits a minute for one.
+It fails if its moment leaves the history before the end, for example by "keva erase-history".
 
 In the format jsonl, each line is an object with key, value, contentType and, if the item expires or
 has a lease, expiresMs. Binary keys and values are in base64 as key64 and value64. The other formats
@@ -210,7 +211,7 @@ async function add(item: ExportedItem, job: Job, leaseEnd: LeaseEnd): Promise<vo
   job.counter.add(key.length + value.length);
 }
 
-/** A page has about a MiB, which takes a while over a slow link. */
+/** After a failure, pages get this long, because their MiB takes a while over a slow link. */
 const PAGE_MS_MIN = 60_000;
 
 /** Returns the revision of the items. All pages name it, so any node can serve the next one. */
@@ -219,17 +220,21 @@ async function writeItems(job: Job): Promise<number> {
   const target = await resolveConnectionSettings(context, job);
   const at = job.revision === "now" ? undefined : job.revision;
   const onPartial = failUnlessAccepted(prefix, job);
-  const revision = await connectTo(context, target).revision({ at, signal, consistency });
-  const timeoutMs = Math.max(target.timeoutMs, PAGE_MS_MIN);
-  const all = { prefix, revision, consistency, values: true, timeoutMs, signal, onPartial };
+  let revision: number | undefined;
   let after: Uint8Array | undefined;
-  await throughRestarts(context, { target, signal }, async (keva, onData) => {
+  return await throughRestarts(context, { target, signal }, async (keva, onData) => {
+    const timeoutMs = Math.max(target.timeoutMs, revision === undefined ? 0 : PAGE_MS_MIN);
+    if (revision === undefined) {
+      revision = await keva.revision({ at, signal, consistency });
+      onData();
+    }
+    const all = { prefix, revision, consistency, values: true, timeoutMs, signal, onPartial };
     const leaseEnd = leaseEnds(job, keva);
     for await (const item of keva.list({ ...all, ...after && { after } })) {
       onData();
       await add({ ...item, value: item.value as Uint8Array }, job, leaseEnd);
       after = item.key;
     }
+    return revision;
   });
-  return revision;
 }

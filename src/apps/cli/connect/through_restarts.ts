@@ -21,14 +21,23 @@ export async function throughRestarts<T>(
   download: (keva: KevaClient, onData: () => void) => Promise<T>,
 ): Promise<T> {
   const { clock } = context.ports;
+  let { token } = target;
+  // The client is kept as long as possible, because it knows which endpoints are silent.
+  let keva = connectTo(context, target);
   for (let [breaks, waitsUntil] = [0, -Infinity];;) {
     let hasData = false;
-    // A node makes a new operator token at each start.
-    const token = target.isOperator && target.stored?.token?.() || target.token;
     try {
-      return await download(connectTo(context, { ...target, token }), () => hasData = true);
+      return await download(keva, () => hasData = true);
     } catch (error) {
-      if (!(error instanceof KevaError && error.isTemporary)) throw error;
+      if (!(error instanceof KevaError)) throw error;
+      // A node makes a new operator token at each start.
+      const newest = target.isOperator && error.status === 401 && target.stored?.token?.();
+      if (newest && newest.reveal() !== token?.reveal()) {
+        token = newest;
+        keva = connectTo(context, { ...target, token });
+        continue;
+      }
+      if (!error.isTemporary) throw error;
       if (hasData ? ++breaks === BREAKS_MAX : clock.now() >= waitsUntil) throw error;
       if (hasData) {
         printNotice(context, `trying again for up to a minute: ${error.message}`);

@@ -186,12 +186,28 @@ function firstPage(more = {}): Response[] {
   return [{ items: [] }, { items, ...more }].map((page) => Response.json({ revision: 2, ...page }));
 }
 
-Deno.test("a page of an export may take longer than a short request, as over a slow link", async () => {
-  const cluster = fakeCluster(...firstPage());
-  await keva(["export"], { cluster });
+Deno.test("a page of an export gets more time after it has failed, as over a slow link", async () => {
+  const [revision, page] = firstPage() as [Response, Response];
+  const cluster = fakeCluster(revision, "refused", page);
+  assert.equal((await keva(["export"], { cluster })).exit, 0);
   const seconds = cluster.calls.map(({ url }) => Number(new URL(url).searchParams.get("timeout")));
-  assert.deepEqual(seconds.map((one) => one > 20), [false, true]);
+  assert.deepEqual(seconds.map((one) => one > 20), [false, false, true]);
 });
+
+Deno.test("an export does not go back to an endpoint that has failed", () =>
+  withCluster(async (cluster) => {
+    let refusals = 0;
+    const fetch: typeof globalThis.fetch = (url, init) => {
+      if (new URL(String(url)).port !== "1") return cluster.node("n1").fetch(url, init);
+      if (String(url).includes("/storage/")) refusals++;
+      return Promise.reject(
+        new TypeError("error sending request: client error (Connect): refused"),
+      );
+    };
+    const args = ["export", "--endpoints", "localhost:1,localhost:2"];
+    const { exit, stderr } = await keva(args, { cluster: { fetch } });
+    assert.deepEqual([exit, refusals], [0, 1], stderr);
+  }));
 
 Deno.test("export that fails creates no file and does not change an existing one", async () => {
   const disk = new MemoryDisk(systemClock());

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Secret } from "../../../../src/base/mod.ts";
 import { throughRestarts } from "../../../../src/apps/cli/connect/through_restarts.ts";
-import { fakeCluster } from "../../../client/fake_cluster.ts";
+import { type FakeCluster, fakeCluster, problem } from "../../../client/fake_cluster.ts";
 import { world } from "../fake_context.ts";
 
 const { signal } = new AbortController();
@@ -13,19 +13,32 @@ const target = {
   timeoutMs: 5_000,
 };
 
-Deno.test("a download goes on with the operator token of the node's new start", async () => {
-  const page = () => Response.json({ revision: 1, items: [] });
-  const cluster = fakeCluster(page(), "refused", page(), page());
-  const stored = { token: () => new Secret(cluster.calls.length < 2 ? "first" : "second") };
-  await throughRestarts(world({ cluster }).context, {
-    target: { ...target, isOperator: true, stored },
+const page = () => Response.json({ revision: 1, items: [] });
+const unknownToken = () => problem(401, { code: "unauthenticated", detail: "No such token." });
+
+function downloadAsOperator(cluster: FakeCluster, newest: string): Promise<void> {
+  const stored = { token: () => new Secret(newest) };
+  return throughRestarts(world({ cluster }).context, {
+    target: { ...target, isOperator: true, token: new Secret("first"), stored },
     signal,
   }, async (keva, onData) => {
     await keva.revision();
     onData();
     await keva.revision();
   });
-  assert.equal(cluster.calls.at(-1)?.headers.get("authorization"), "Bearer second");
+}
+
+Deno.test("a download goes on with the operator token of the node's new start", async () => {
+  for (const outage of [[], ["refused"]] as const) {
+    const cluster = fakeCluster(page(), ...outage, unknownToken(), page(), page());
+    await downloadAsOperator(cluster, "second");
+    assert.equal(cluster.calls.at(-1)?.headers.get("authorization"), "Bearer second");
+  }
+});
+
+Deno.test("a download fails if its token is refused and there is no newer one", async () => {
+  const cluster = fakeCluster(page(), unknownToken());
+  await assert.rejects(downloadAsOperator(cluster, "first"), { status: 401 });
 });
 
 Deno.test("a download that has never had data fails at once", async () => {
