@@ -26,6 +26,8 @@ import {
 } from "../../base/mod.ts";
 import { type BackupLocation, type Moment, timeText } from "../../model/mod.ts";
 import { readIdentities } from "./age_keys.ts";
+import { checkNoNewerFile } from "./later_backups.ts";
+import type { Reading } from "./own_names.ts";
 import {
   backupLocation,
   type BackupReadOptions,
@@ -183,7 +185,7 @@ export async function withBackup<T>(
   request: BackupRequest & Use,
   use: (stored: BackupReadOptions) => Promise<T>,
 ): Promise<T> {
-  const { argument, config, signal, at, copies, scratchPath } = request;
+  const { argument, config, signal, at, atName = "--at", copies, scratchPath } = request;
   const identities = await readIdentities(app, request.ageIdentity);
   const stored = { argument, config, signal, identities };
   const place = await findPlace(app, request);
@@ -193,23 +195,20 @@ export async function withBackup<T>(
   request.checkChoice?.(files, place.all);
   if (target === undefined) {
     if (files.trace !== undefined) {
-      const { atName = "--at" } = request;
       const rest = `put it back, or do without it by ${atName} ${extentOf(files).to.last}`;
       throw new CommandError(`${traceText(files.trace)}; ${rest}`);
     }
     warnOfLaterBackup(app, files);
   }
   return await withScratch(app, scratchPath?.(), async (scratch) => {
-    const replayed = await withCounter(app, signal, (options) =>
-      replayTo(target, {
-        ...options,
-        store: place.store,
-        files,
-        unpack: (source) => unpackBackup(source, { ...app, identities }),
-        scratch,
-        copies,
-        onSkipped: (reason) => app.warn(reason),
-      }));
+    const replayed = await withCounter(app, signal, async (options) => {
+      const unpack: Reading["unpack"] = (source) => unpackBackup(source, { ...app, identities });
+      const reading = { ...options, store: place.store, unpack };
+      const onSkipped = (reason: string) => app.warn(reason);
+      const state = await replayTo(target, { ...reading, files, scratch, copies, onSkipped });
+      if (state.ok && target === undefined) await checkNoNewerFile(state.value, reading, atName);
+      return state;
+    });
     const isFuture = typeof target === "object" && target.timeMs > app.ports.clock.wallTime();
     if (!replayed.ok && isFuture) {
       throw new CommandError(`that time is in the future\n${replayed.error}`);

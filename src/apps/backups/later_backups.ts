@@ -1,23 +1,27 @@
-/** Reads what the location of a backup knows about the time after it, for `revocations.ts`. */
+/** Reads what the location of a backup knows about the time after it. */
 
 import {
   type BackupStore,
   type CheckedBackup,
   type ClusterFiles,
-  type LaterOptions,
   listClusters,
   listFiles,
   newestRecords,
   parseBackupName,
-  readBackup,
-  readBackupTrailer,
+  pathInStore,
   type RecordsAt,
   RecordSet,
-  sourceInStore,
   splitLocation,
   unpackBackup,
 } from "../../storage/backup/mod.ts";
-import { bytesEqual, CommandError, ignoreDiskError, ok, type Result } from "../../base/mod.ts";
+import {
+  bytesEqual,
+  CommandError,
+  err,
+  ignoreDiskError,
+  printableText,
+  type Result,
+} from "../../base/mod.ts";
 import type { BackupLocation } from "../../model/mod.ts";
 import { directoryOf } from "../../server/host/mod.ts";
 import type { RecordSource } from "../../state/kv/mod.ts";
@@ -28,6 +32,13 @@ import {
 } from "../../consensus/members/mod.ts";
 import { AUTHORITY } from "../../api/service/mod.ts";
 import { restoresBefore } from "../../server/setup/mod.ts";
+import {
+  BACKUP_FILE,
+  clustersOfOwnNames,
+  hasOwnName,
+  listOwnNames,
+  type Reading,
+} from "./own_names.ts";
 import { keepRecipients, keepRevocations, type LaterState } from "./revocations.ts";
 import {
   backupLocation,
@@ -67,8 +78,6 @@ type Neighbours = {
   readonly id: string | undefined;
 };
 
-const BACKUP_FILE = /\.snap(\.gz|\.age)*$/;
-
 /** Undefined if there are no other backups. Throws {@link CommandError} if they cannot be read. */
 export async function revocationsAfter(
   app: BackupApp,
@@ -91,7 +100,12 @@ export async function revocationsAfter(
       const reading = { store, unpack, hash, pause };
       const origin = originOf(content);
       // Without an origin, only the name of a file tells whether it is of the same cluster.
-      const found = await clustersOfUnnamed(origin === undefined ? [] : unnamed, reading);
+      const { clusters: found, unreadable: [reason] } = await clustersOfOwnNames(
+        origin === undefined ? [] : unnamed,
+        reading,
+      );
+      // That file may be a later backup of this cluster.
+      if (reason !== undefined) known(err(reason));
       const files = [
         ...clusters.filter((one) => (id ?? origin)?.startsWith(one.id)),
         ...found.filter((one) => one.id === content.head.cluster.toHex()),
@@ -117,6 +131,26 @@ export async function revocationsAfter(
   });
 }
 
+/** Whoever names a place expects its newest state, which a file with a name of its own may have. */
+export async function checkNoNewerFile(
+  content: Content,
+  reading: Reading,
+  atName: string,
+): Promise<void> {
+  const { clusters } = await clustersOfOwnNames(await listOwnNames(reading.store), reading);
+  const full = clusters.find(({ id }) => id === content.head.cluster.toHex())?.full ?? [];
+  const start = { records: new RecordSet(content.records), revision: revisionOf(content) };
+  const isWanted = (backup: Content) => originOf(backup) === originOf(content);
+  const read = await newestRecords(start, { ...reading, full, changes: [], isWanted });
+  const revision = (read.ok && read.value?.revision) || start.revision;
+  const newer = revision > start.revision && full.find((one) => one.revision === revision);
+  if (!newer) return;
+  throw new CommandError(
+    `${printableText(pathInStore(reading.store, newer.file))} has revision ${revision}, and is ` +
+      `newer than the other backups there; name that file, or do without it by ${atName} ${start.revision}`,
+  );
+}
+
 async function neighboursOf(
   app: BackupApp,
   { config, signal, moment }: Request,
@@ -131,7 +165,7 @@ async function neighboursOf(
   if (!names.ok && id === undefined) return undefined;
   const others = known(names).filter((one) => one !== name && BACKUP_FILE.test(one));
   if (others.length === 0 && id === undefined) return undefined;
-  const unnamed = others.filter((one) => parseBackupName(one) === null);
+  const unnamed = others.filter(hasOwnName);
   return { store, clusters: known(await listClusters(store)), unnamed, id };
 }
 
@@ -148,31 +182,6 @@ function locationsOf({ ports: { disk } }: BackupApp, argument: string): BackupLo
 }
 
 type Successor = LaterState & { readonly files: ClusterFiles };
-type Reading = Pick<LaterOptions, "store" | "unpack" | "hash" | "pause">;
-
-/** Groups files with names of their own by the cluster id in their heads. */
-async function clustersOfUnnamed(
-  files: readonly string[],
-  { store, unpack, hash }: Reading,
-): Promise<ClusterFiles[]> {
-  const all: ClusterFiles["full"][number][] = [];
-  for (const file of files) {
-    const end = await readBackupTrailer(store.read(file), hash);
-    if (end.ok ? end.value.mayBePipe : !end.error.isArchived) continue;
-    const source = unpack(sourceInStore(store, file));
-    const read = await readBackup(source, ({ head }) => Promise.resolve(ok(head)), hash);
-    // Any other unreadable file may be a later backup of this cluster, so it stops the restore.
-    if (!read.ok && read.error.isDamaged) continue;
-    const { cluster, ref } = known(read);
-    const revision = ref.position.index;
-    all.push({ file, cluster: file, id: cluster.toHex(), revision, atMs: 0, hasChecksum: false });
-  }
-  all.sort((a, b) => a.revision - b.revision);
-  return Array.from(
-    Map.groupBy(all, ({ id }) => id),
-    ([id, full]) => ({ cluster: full.at(-1)?.file ?? "", id, full, changes: [] }),
-  );
-}
 
 async function ownNewest(
   start: RecordsAt,

@@ -22,6 +22,7 @@ export { EtcdCompactedError, EtcdReader } from "./etcd_data.ts";
 export { readEtcdUsers } from "./etcd_users.ts";
 export { EtcdWriter, PARTLY_WRITTEN } from "./etcd_writer.ts";
 export { newerBackups } from "./newer_backups.ts";
+export { listOwnNames } from "./own_names.ts";
 export {
   restoreConfiguredNode,
   restoreDirectory,

@@ -14,12 +14,14 @@ import {
 } from "../../../storage/backup/mod.ts";
 import {
   bytesText,
+  CommandError,
+  limits,
   OutputError,
   printableText,
   unlessAborted,
   usageError,
 } from "../../../base/mod.ts";
-import type { BackupStream, KevaClient } from "../../../client/mod.ts";
+import { type BackupStream, type KevaClient, KevaError } from "../../../client/mod.ts";
 import type { Context } from "../context.ts";
 import {
   encryptionFor,
@@ -191,13 +193,27 @@ async function print(
   keva: KevaClient,
   { signal, encryption }: Omit<Target, "target">,
 ): Promise<void> {
-  const { stdout, stderr } = context;
+  const { stdout, stderr, ports: { clock } } = context;
   const backup = await keva.backup({ signal, clearText: true });
   const [recipients, chunks] = [encryption?.recipients ?? [], received(context, backup)];
   const isEncrypted = recipients.length > 0;
-  for await (const chunk of isEncrypted ? context.age.encrypt(chunks, recipients) : chunks) {
-    stdout.write(chunk);
-    if (stdout.closed) throw OutputError.unread();
+  let blockedMs = 0;
+  try {
+    for await (const chunk of isEncrypted ? context.age.encrypt(chunks, recipients) : chunks) {
+      const startedAt = clock.now();
+      stdout.write(chunk);
+      blockedMs = Math.max(blockedMs, clock.now() - startedAt);
+      if (stdout.closed) throw OutputError.unread();
+    }
+  } catch (error) {
+    if (!(error instanceof KevaError) || blockedMs < limits.bodyTimeoutMs) throw error;
+    throw new CommandError(
+      `the backup is incomplete, because standard output was not read for ${
+        Math.round(blockedMs / 1000)
+      } s and a node waits only ${
+        limits.bodyTimeoutMs / 1000
+      } s; make the reader ready first, or write a file`,
+    );
   }
   stderr.write(
     `wrote ${isEncrypted ? "an encrypted" : "a"} backup as of revision ${backup.revision}; ` +

@@ -16,6 +16,7 @@ import {
   type BackupReadOptions,
   checkBackupFrom,
   findPlace,
+  listOwnNames,
   readIdentities,
   type StoreListing,
   verifyFiles,
@@ -31,9 +32,9 @@ import { warn } from "../io/messages.ts";
 
 const EPILOGUE = `
 Runs the checks of "keva restore": verifies every checksum, decodes all data, and compares the digest.
-For a directory or bucket, it checks all files, replays the changes, and lists the revisions that can be
-restored. Without --age-identity, encrypted files are compared with their checksum files. The exit code is 1
-when a file is damaged or missing.
+For a directory or bucket, it checks all files that Keva has named, replays the changes, and lists the
+revisions that can be restored. Without --age-identity, encrypted files are compared with their checksum
+files. The exit code is 1 when a file is damaged or missing.
 
 Examples:
   keva backup verify shop.snap
@@ -117,6 +118,9 @@ async function verifyPlace(
     }
     warnOfLaterBackup(context, files);
     faults.push(...found.faults);
+  }
+  for (const file of await listOwnNames(store)) {
+    context.stdout.write(`${printableText(file)} was not checked; to check it, name that file.\n`);
   }
   if (faults.length === 0) return;
   const more = faults.length > FAULTS_SHOWN_MAX

@@ -202,6 +202,40 @@ Deno.test("a backup whose connection breaks begins again when its node is back",
     assert.deepEqual(read(disk, "/b.snap"), whole);
   }));
 
+Deno.test("a backup that breaks after its reader has paused names that cause", async () => {
+  const cluster = fakeCluster(brokenBackup(VALUE, { "keva-revision": "7" }));
+  const { context, stderr } = world({ args: ["backup", "-", CLEAR], cluster });
+  const { clock } = context.ports;
+  let pausedMs = 0;
+  const exit = await run({
+    ...context,
+    ports: { ...context.ports, clock: { ...clock, now: () => clock.now() + pausedMs } },
+    stdout: { ...context.stdout, write: () => void (pausedMs += 36_000) },
+  });
+  assert.equal(exit, 1);
+  assert.match(stderr(), /standard output was not read for 36 s and a node waits only 30 s/);
+});
+
+Deno.test("a newer backup with a name of its own is not passed over in its directory", () =>
+  withItems(async (cluster, disk) => {
+    disk.makeDirectory("/b");
+    const backup = (...args: string[]) => on(cluster, ["backup", ...args], { disk });
+    await backup("/b/older.snap");
+    const revision = /as of revision (\d+)/.exec((await backup("/b")).stdout)?.[1] as string;
+    await withCluster(async (stranger) => {
+      for (let at = 0; at < 30; at++) await stranger.node("n1").client().put("k", "v");
+      await on(stranger, ["backup", "/b/stranger.snap"], { disk });
+    });
+    assert.equal((await backup("print", "/b")).exit, 0);
+    await cluster.node("n1").client().put("important", "new");
+    await backup("/b/newer.snap");
+    const printed = await backup("print", "/b");
+    assert.deepEqual([printed.exit, printed.stdout], [1, ""]);
+    assert.match(printed.stderr, RegExp(`/b/newer.snap has revision .* by --at ${revision}\n`));
+    assert.equal((await backup("print", "/b", "--at", revision)).exit, 0);
+    assert.match((await backup("verify", "/b")).stdout, /^newer.snap was not checked/m);
+  }));
+
 Deno.test("nothing is left of a backup whose connection breaks, whose disk is full, or after Ctrl-C", () =>
   withItems(async (cluster, disk) => {
     await on(cluster, ["backup", "/a.snap"], { disk });
