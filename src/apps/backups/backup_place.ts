@@ -206,7 +206,10 @@ export async function withBackup<T>(
       const reading = { ...options, store: place.store, unpack };
       const onSkipped = (reason: string) => app.warn(reason);
       const state = await replayTo(target, { ...reading, files, scratch, copies, onSkipped });
-      if (state.ok && target === undefined) await checkNoNewerFile(state.value, reading, atName);
+      if (state.ok && target === undefined) {
+        const isChosen = request.clusterId !== undefined;
+        await checkNoNewerFile(app, state.value, { ...reading, atName, isChosen });
+      }
       return state;
     });
     const isFuture = typeof target === "object" && target.timeMs > app.ports.clock.wallTime();

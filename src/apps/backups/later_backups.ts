@@ -2,6 +2,7 @@
 
 import {
   type BackupStore,
+  checkBackup,
   type CheckedBackup,
   type ClusterFiles,
   listClusters,
@@ -11,6 +12,7 @@ import {
   pathInStore,
   type RecordsAt,
   RecordSet,
+  sourceInStore,
   splitLocation,
   unpackBackup,
 } from "../../storage/backup/mod.ts";
@@ -131,24 +133,38 @@ export async function revocationsAfter(
   });
 }
 
-/** Whoever names a place expects its newest state, which a file with a name of its own may have. */
+/**
+ * Whoever names a place expects its newest state, which a file with a name of its own may have.
+ * Unless a cluster was chosen, the files of those that were restored from this one count too.
+ */
 export async function checkNoNewerFile(
+  app: BackupApp,
   content: Content,
-  reading: Reading,
-  atName: string,
+  { atName, isChosen, ...reading }: Reading & { atName: string; isChosen: boolean },
 ): Promise<void> {
-  const { clusters } = await clustersOfOwnNames(await listOwnNames(reading.store), reading);
-  const full = clusters.find(({ id }) => id === content.head.cluster.toHex())?.full ?? [];
-  const start = { records: new RecordSet(content.records), revision: revisionOf(content) };
-  const isWanted = (backup: Content) => originOf(backup) === originOf(content);
-  const read = await newestRecords(start, { ...reading, full, changes: [], isWanted });
-  const revision = (read.ok && read.value?.revision) || start.revision;
-  const newer = revision > start.revision && full.find((one) => one.revision === revision);
-  if (!newer) return;
-  throw new CommandError(
-    `${printableText(pathInStore(reading.store, newer.file))} has revision ${revision}, and is ` +
-      `newer than the other backups there; name that file, or do without it by ${atName} ${start.revision}`,
+  const { store, unpack } = reading;
+  const own = await clustersOfOwnNames(await listOwnNames(store), reading);
+  const start = revisionOf(content);
+  const later = own.clusters.flatMap(({ full }) => full).filter(({ id, revision }) =>
+    restoresBefore(revision) > restoresBefore(start)
+      ? !isChosen
+      : revision > start && id === content.head.cluster.toHex()
   );
+  // These files may be of another cluster, so they must not stop a restore.
+  const doubts = [...own.unopened, ...own.unreadable];
+  for (const { file, revision } of later.sort((a, b) => b.revision - a.revision)) {
+    const read = await checkBackup(unpack(sourceInStore(store, file)), reading);
+    if (!read.ok) doubts.push(read.error.reason);
+    else if (
+      originOf(read.value) === originOf(content) || descendsFrom(read.value.records, content)
+    ) {
+      throw new CommandError(
+        `${printableText(pathInStore(store, file))} has revision ${revision}, and is newer than ` +
+          `the other backups there; name that file, or do without it by ${atName} ${start}`,
+      );
+    }
+  }
+  for (const reason of doubts) app.warn(`a backup that may be newer is left out: ${reason}`);
 }
 
 async function neighboursOf(

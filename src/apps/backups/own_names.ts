@@ -24,15 +24,16 @@ export async function listOwnNames(store: BackupStore): Promise<string[]> {
   return orThrow(await listFiles(store)).filter(hasOwnName);
 }
 
-/** Groups files by the cluster id in their heads. `unreadable` has no reasons for damaged files. */
+/** Groups files by the cluster id in their heads, and tells why some could not be opened or read. */
 export async function clustersOfOwnNames(
   files: readonly string[],
   { store, unpack, hash }: Reading,
-): Promise<{ readonly clusters: ClusterFiles[]; readonly unreadable: readonly string[] }> {
+): Promise<{ clusters: ClusterFiles[]; unopened: string[]; unreadable: string[] }> {
   const all: ClusterFiles["full"][number][] = [];
-  const unreadable: string[] = [];
+  const [unopened, unreadable]: [string[], string[]] = [[], []];
   for (const file of files) {
     const end = await readBackupTrailer(store.read(file), hash);
+    if (!end.ok && !end.error.isArchived) unopened.push(end.error.reason);
     if (end.ok ? end.value.mayBePipe : !end.error.isArchived) continue;
     const source = unpack(sourceInStore(store, file));
     const read = await readBackup(source, ({ head }) => Promise.resolve(ok(head)), hash);
@@ -46,5 +47,5 @@ export async function clustersOfOwnNames(
     Map.groupBy(all, ({ id }) => id),
     ([id, full]) => ({ cluster: full.at(-1)?.file ?? "", id, full, changes: [] }),
   );
-  return { clusters, unreadable };
+  return { clusters, unopened, unreadable };
 }

@@ -124,7 +124,14 @@ function readMoment(
   { key, prefix = key as Uint8Array, backup: argument, ...flags }: BackupComparison,
   { at, revisionMax = Infinity, take }: Reading,
 ): Promise<{ revision: number; isPlace: boolean }> {
-  const request = { ...flags, argument, at, atName: "a moment", copies: 2, checksClusterId: true };
+  const request = {
+    ...flags,
+    argument,
+    at,
+    atName: "the moment",
+    copies: 2,
+    checksClusterId: true,
+  };
   return withBackup(app, request, async (stored) => {
     let revision = 0;
     await readBackupItems(app, {

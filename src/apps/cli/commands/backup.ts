@@ -121,7 +121,7 @@ export function backupCommand(outer: Context) {
           if (target === "-") return await print(context, keva, { signal, encryption });
           await throughRestarts(
             context,
-            { target: cluster, signal },
+            { target: cluster, signal, client: keva },
             (keva, onData) => save(context, keva, { target, signal, encryption, onData }),
           );
         },
@@ -202,17 +202,14 @@ async function print(
     for await (const chunk of isEncrypted ? context.age.encrypt(chunks, recipients) : chunks) {
       const startedAt = clock.now();
       stdout.write(chunk);
-      blockedMs = Math.max(blockedMs, clock.now() - startedAt);
+      blockedMs += clock.now() - startedAt;
       if (stdout.closed) throw OutputError.unread();
     }
   } catch (error) {
     if (!(error instanceof KevaError) || blockedMs < limits.bodyTimeoutMs) throw error;
     throw new CommandError(
-      `the backup is incomplete, because standard output was not read for ${
-        Math.round(blockedMs / 1000)
-      } s and a node waits only ${
-        limits.bodyTimeoutMs / 1000
-      } s; make the reader ready first, or write a file`,
+      `${error.message}, probably because standard output was read too slowly: a node waits only ` +
+        `${limits.bodyTimeoutMs / 1000} s for that; write a file, and copy it afterwards`,
     );
   }
   stderr.write(

@@ -17,24 +17,27 @@ const RETRY_MS = 500;
  */
 export async function throughRestarts<T>(
   context: Context,
-  { target, signal }: { readonly target: ClusterConnectionSettings; readonly signal: AbortSignal },
+  { target, signal, client = connectTo(context, target) }: {
+    readonly target: ClusterConnectionSettings;
+    readonly signal: AbortSignal;
+    /** It is kept as long as possible, because it knows which endpoints are silent. */
+    readonly client?: KevaClient;
+  },
   download: (keva: KevaClient, onData: () => void) => Promise<T>,
 ): Promise<T> {
   const { clock } = context.ports;
   let { token } = target;
-  // The client is kept as long as possible, because it knows which endpoints are silent.
-  let keva = connectTo(context, target);
   for (let [breaks, waitsUntil] = [0, -Infinity];;) {
     let hasData = false;
     try {
-      return await download(keva, () => hasData = true);
+      return await download(client, () => hasData = true);
     } catch (error) {
       if (!(error instanceof KevaError)) throw error;
       // A node makes a new operator token at each start.
       const newest = target.isOperator && error.status === 401 && target.stored?.token?.();
       if (newest && newest.reveal() !== token?.reveal()) {
         token = newest;
-        keva = connectTo(context, { ...target, token });
+        client = connectTo(context, { ...target, token });
         continue;
       }
       if (!error.isTemporary) throw error;

@@ -202,6 +202,22 @@ Deno.test("a backup whose connection breaks begins again when its node is back",
     assert.deepEqual(read(disk, "/b.snap"), whole);
   }));
 
+Deno.test("a backup does not go back to an endpoint that has failed", () =>
+  withItems(async (cluster, disk) => {
+    const refused: string[] = [];
+    const fetch: typeof globalThis.fetch = (url, init) => {
+      const { port, pathname } = new URL(String(url));
+      if (port !== "1") return cluster.node("n1").fetch(url, init);
+      refused.push(pathname);
+      return Promise.reject(
+        new TypeError("error sending request: client error (Connect): refused"),
+      );
+    };
+    const args = ["backup", "/a.snap", "--endpoints", "localhost:1,localhost:2"];
+    const { exit, stderr } = await on(cluster, args, { disk, overrides: { fetch } });
+    assert.deepEqual([exit, refused.includes("/v1/backup")], [0, false], stderr);
+  }));
+
 Deno.test("a backup that breaks after its reader has paused names that cause", async () => {
   const cluster = fakeCluster(brokenBackup(VALUE, { "keva-revision": "7" }));
   const { context, stderr } = world({ args: ["backup", "-", CLEAR], cluster });
@@ -213,7 +229,7 @@ Deno.test("a backup that breaks after its reader has paused names that cause", a
     stdout: { ...context.stdout, write: () => void (pausedMs += 36_000) },
   });
   assert.equal(exit, 1);
-  assert.match(stderr(), /standard output was not read for 36 s and a node waits only 30 s/);
+  assert.match(stderr(), /standard output was read too slowly: a node waits only 30 s/);
 });
 
 Deno.test("a newer backup with a name of its own is not passed over in its directory", () =>
@@ -234,6 +250,12 @@ Deno.test("a newer backup with a name of its own is not passed over in its direc
     assert.match(printed.stderr, RegExp(`/b/newer.snap has revision .* by --at ${revision}\n`));
     assert.equal((await backup("print", "/b", "--at", revision)).exit, 0);
     assert.match((await backup("verify", "/b")).stdout, /^newer.snap was not checked/m);
+    const whole = read(disk, "/b/newer.snap");
+    disk.remove("/b/newer.snap");
+    writeFile(disk, "/b/newer.snap", whole.slice(0, whole.length / 2));
+    const doubting = await backup("print", "/b");
+    assert.equal(doubting.exit, 0);
+    assert.match(doubting.stderr, /may be newer is left out: \/b\/newer.snap is damaged/);
   }));
 
 Deno.test("nothing is left of a backup whose connection breaks, whose disk is full, or after Ctrl-C", () =>

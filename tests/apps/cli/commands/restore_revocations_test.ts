@@ -290,6 +290,11 @@ Deno.test("what a restored cluster has revoked stays revoked in a second restore
   writeFile(disk, "own/after.snap", disk.read(`${BACKUPS}/${newer}`, 1e7));
   const named = ["restore", "own/before.snap", "-c", "keva.toml", "-i", "host1", "-w", "d"];
   assert.match((await keva(named, { disk })).stderr, /after\.snap .* must not be used again/);
+  // Whoever names the directory wants the newest state, which the restored cluster has.
+  writeFile(disk, `own/${file.split("/").at(-1)}`, disk.read(file, 1e7));
+  const print = (...flags: string[]) => keva(["backup", "print", "own", ...flags], { disk });
+  assert.match((await print()).stderr, /own\/after\.snap has revision 1\d{12}, and is newer/);
+  assert.equal((await print("--cluster-id", id)).exit, 0);
 });
 
 Deno.test("a name that has ended passes nothing on", async () => {
