@@ -1,6 +1,7 @@
 /** Backups of simulated nodes, and restores from them. */
 
 import assert from "node:assert/strict";
+import { concat } from "../../src/base/mod.ts";
 import { nativeHash } from "../../src/server/platform/mod.ts";
 import { type RestoredNode, restoreNode } from "../../src/server/setup/mod.ts";
 import { loadBackup, type LoadedBackup } from "./load_backup.ts";
@@ -30,6 +31,10 @@ export class StoredBackup {
     const loaded = await loadBackup(this.#source, { hash, pause: () => Promise.resolve() });
     assert.ok(loaded.ok, loaded.ok ? "" : loaded.error.reason);
     return loaded.value;
+  }
+
+  get bytes(): Uint8Array {
+    return concat(this.#frames);
   }
 
   get #source() {

@@ -207,8 +207,8 @@ export async function withBackup<T>(
       const onSkipped = (reason: string) => app.warn(reason);
       const state = await replayTo(target, { ...reading, files, scratch, copies, onSkipped });
       if (state.ok && target === undefined) {
-        const isChosen = request.clusterId !== undefined;
-        await checkNoNewerFile(app, state.value, { ...reading, atName, isChosen });
+        const isChosen = request.clusterId !== undefined || request.checksClusterId === true;
+        await checkNoNewerFile(app, state.value, { ...reading, atName, id: files.id, isChosen });
       }
       return state;
     });

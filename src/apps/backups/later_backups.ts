@@ -134,35 +134,52 @@ export async function revocationsAfter(
 }
 
 /**
- * Whoever names a place expects its newest state, which a file with a name of its own may have.
- * Unless a cluster was chosen, the files of those that were restored from this one count too.
+ * Whoever names a place expects its newest state, which a file with a name of its own may have. A
+ * cluster that was restored from this one may be its successor or only a test, so the user chooses.
  */
 export async function checkNoNewerFile(
   app: BackupApp,
   content: Content,
-  { atName, isChosen, ...reading }: Reading & { atName: string; isChosen: boolean },
+  { atName, id, isChosen, ...reading }: Reading & { atName: string; id: string; isChosen: boolean },
 ): Promise<void> {
   const { store, unpack } = reading;
-  const own = await clustersOfOwnNames(await listOwnNames(store), reading);
-  const start = revisionOf(content);
-  const later = own.clusters.flatMap(({ full }) => full).filter(({ id, revision }) =>
-    restoresBefore(revision) > restoresBefore(start)
-      ? !isChosen
-      : revision > start && id === content.head.cluster.toHex()
+  const { clusters, broken, unreadable } = await clustersOfOwnNames(
+    await listOwnNames(store),
+    reading,
   );
   // These files may be of another cluster, so they must not stop a restore.
-  const doubts = [...own.unopened, ...own.unreadable];
-  for (const { file, revision } of later.sort((a, b) => b.revision - a.revision)) {
-    const read = await checkBackup(unpack(sourceInStore(store, file)), reading);
-    if (!read.ok) doubts.push(read.error.reason);
-    else if (
-      originOf(read.value) === originOf(content) || descendsFrom(read.value.records, content)
-    ) {
-      throw new CommandError(
-        `${printableText(pathInStore(store, file))} has revision ${revision}, and is newer than ` +
-          `the other backups there; name that file, or do without it by ${atName} ${start}`,
-      );
+  const doubts = [...broken, ...unreadable];
+  const start = revisionOf(content);
+  const later = clusters.flatMap(({ full }) => full).filter(({ revision }) => revision > start)
+    .sort((a, b) => b.revision - a.revision);
+  const newestOf = async (files: typeof later, isWanted: (backup: Content) => boolean) => {
+    for (const { file, revision } of files) {
+      const read = await checkBackup(unpack(sourceInStore(store, file)), reading);
+      if (!read.ok) doubts.push(read.error.reason);
+      else if (isWanted(read.value)) {
+        return { path: printableText(pathInStore(store, file)), revision };
+      }
     }
+    return undefined;
+  };
+  const restored = later.filter(({ revision }) => restoresBefore(revision) > restoresBefore(start));
+  const own = await newestOf(
+    later.filter((one) => !restored.includes(one) && one.id === content.head.cluster.toHex()),
+    (backup) => originOf(backup) === originOf(content),
+  );
+  if (own !== undefined) {
+    throw new CommandError(
+      `${own.path} has revision ${own.revision}, and is newer than the other backups of its ` +
+        `cluster there; name that file, or do without it by ${atName} ${start}`,
+    );
+  }
+  const heir = !isChosen &&
+    await newestOf(restored, ({ records }) => descendsFrom(records, content));
+  if (heir) {
+    throw new CommandError(
+      `${heir.path} is of another cluster, which was restored from this one; if that has taken ` +
+        `over, name that file, and if it was a test, give --cluster-id ${id}`,
+    );
   }
   for (const reason of doubts) app.warn(`a backup that may be newer is left out: ${reason}`);
 }

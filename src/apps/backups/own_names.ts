@@ -24,28 +24,31 @@ export async function listOwnNames(store: BackupStore): Promise<string[]> {
   return orThrow(await listFiles(store)).filter(hasOwnName);
 }
 
-/** Groups files by the cluster id in their heads, and tells why some could not be opened or read. */
+/**
+ * Groups files by the cluster id in their heads. `broken` has the reasons of those that are damaged or
+ * cannot be opened, and `unreadable` those of the other failures, such as a missing key.
+ */
 export async function clustersOfOwnNames(
   files: readonly string[],
   { store, unpack, hash }: Reading,
-): Promise<{ clusters: ClusterFiles[]; unopened: string[]; unreadable: string[] }> {
+): Promise<{ clusters: ClusterFiles[]; broken: string[]; unreadable: string[] }> {
   const all: ClusterFiles["full"][number][] = [];
-  const [unopened, unreadable]: [string[], string[]] = [[], []];
+  const [broken, unreadable]: [string[], string[]] = [[], []];
   for (const file of files) {
     const end = await readBackupTrailer(store.read(file), hash);
-    if (!end.ok && !end.error.isArchived) unopened.push(end.error.reason);
+    if (!end.ok && !end.error.isArchived) broken.push(end.error.reason);
     if (end.ok ? end.value.mayBePipe : !end.error.isArchived) continue;
     const source = unpack(sourceInStore(store, file));
     const read = await readBackup(source, ({ head }) => Promise.resolve(ok(head)), hash);
     if (read.ok) {
       const [id, revision] = [read.value.cluster.toHex(), read.value.ref.position.index];
       all.push({ file, cluster: file, id, revision, atMs: 0, hasChecksum: false });
-    } else if (!read.error.isDamaged) unreadable.push(read.error.reason);
+    } else (read.error.isDamaged ? broken : unreadable).push(read.error.reason);
   }
   all.sort((a, b) => a.revision - b.revision);
   const clusters = Array.from(
     Map.groupBy(all, ({ id }) => id),
     ([id, full]) => ({ cluster: full.at(-1)?.file ?? "", id, full, changes: [] }),
   );
-  return { clusters, unopened, unreadable };
+  return { clusters, broken, unreadable };
 }

@@ -26,5 +26,6 @@ export function checkRevisionsUnused(
   return isPassed
     ? undefined
     : `the backup location also has backups of the restored cluster ${name}, whose ` +
-      `revisions must not be used again; give --after-revision ${highest}`;
+      "revisions must not be used again; restore those to keep its writes, or to go on without " +
+      `them, give --after-revision ${highest}`;
 }

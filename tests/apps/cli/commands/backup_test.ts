@@ -251,11 +251,13 @@ Deno.test("a newer backup with a name of its own is not passed over in its direc
     assert.equal((await backup("print", "/b", "--at", revision)).exit, 0);
     assert.match((await backup("verify", "/b")).stdout, /^newer.snap was not checked/m);
     const whole = read(disk, "/b/newer.snap");
-    disk.remove("/b/newer.snap");
-    writeFile(disk, "/b/newer.snap", whole.slice(0, whole.length / 2));
-    const doubting = await backup("print", "/b");
-    assert.equal(doubting.exit, 0);
-    assert.match(doubting.stderr, /may be newer is left out: \/b\/newer.snap is damaged/);
+    for (const length of [whole.length / 2, 30]) {
+      disk.remove("/b/newer.snap");
+      writeFile(disk, "/b/newer.snap", whole.slice(0, length));
+      const doubting = await backup("print", "/b");
+      assert.equal(doubting.exit, 0);
+      assert.match(doubting.stderr, /may be newer is left out: \/b\/newer.snap /);
+    }
   }));
 
 Deno.test("nothing is left of a backup whose connection breaks, whose disk is full, or after Ctrl-C", () =>

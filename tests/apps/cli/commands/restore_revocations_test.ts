@@ -269,6 +269,7 @@ Deno.test("what a restored cluster has revoked stays revoked in a second restore
   await change([token("kept"), token("leaked")]);
   const backup = await StoredBackup.of(cluster, "n1");
   for (let count = 0; count < 10; count++) await change([token("newer")]);
+  const lastOfFirst = (await StoredBackup.of(cluster, "n1")).bytes;
   const id = cluster.node("n1").status().origin as string;
   await cluster.stop("n1");
   cluster.wipe("n1");
@@ -282,7 +283,7 @@ Deno.test("what a restored cluster has revoked stays revoked in a second restore
   const again = await keva(["restore", file, "-c", "keva.toml", "-i", "host1", "-w", "d"], {
     disk,
   });
-  assert.match(again.stderr, /must not be used again; give --after-revision 1\d{12}\n/);
+  assert.match(again.stderr, /restore those to keep its writes, .* --after-revision 1\d{12}\n/);
 
   disk.makeDirectory("own");
   writeFile(disk, "own/before.snap", disk.read(file, 1e7));
@@ -290,11 +291,13 @@ Deno.test("what a restored cluster has revoked stays revoked in a second restore
   writeFile(disk, "own/after.snap", disk.read(`${BACKUPS}/${newer}`, 1e7));
   const named = ["restore", "own/before.snap", "-c", "keva.toml", "-i", "host1", "-w", "d"];
   assert.match((await keva(named, { disk })).stderr, /after\.snap .* must not be used again/);
-  // Whoever names the directory wants the newest state, which the restored cluster has.
+  // Only the user knows whether the restored cluster has taken over.
   writeFile(disk, `own/${file.split("/").at(-1)}`, disk.read(file, 1e7));
   const print = (...flags: string[]) => keva(["backup", "print", "own", ...flags], { disk });
-  assert.match((await print()).stderr, /own\/after\.snap has revision 1\d{12}, and is newer/);
+  assert.match((await print()).stderr, /after\.snap is of another cluster.* --cluster-id \w{8}\n/);
   assert.equal((await print("--cluster-id", id)).exit, 0);
+  writeFile(disk, "own/last.snap", lastOfFirst);
+  assert.match((await print()).stderr, /own\/last\.snap has revision \d+, and is newer/);
 });
 
 Deno.test("a name that has ended passes nothing on", async () => {
