@@ -19,7 +19,6 @@ import {
 import {
   bytesEqual,
   CommandError,
-  err,
   ignoreDiskError,
   printableText,
   type Result,
@@ -75,7 +74,7 @@ type Neighbours = {
   readonly store: BackupStore;
   readonly clusters: readonly ClusterFiles[];
   /** The files that look like backups, but have names that users have chosen. */
-  readonly unnamed: readonly string[];
+  readonly ownNames: readonly string[];
   /** The cluster of the restored backup, if a name tells it. */
   readonly id: string | undefined;
 };
@@ -98,16 +97,16 @@ export async function revocationsAfter(
     const unpack: Reading["unpack"] = (source) => unpackBackup(source, unpacking);
     let own: RecordsAt = { records: new RecordSet(content.records), revision: revisionOf(content) };
     const heirs: Successor[] = [];
-    for (const { store, clusters, unnamed, id } of places) {
+    for (const { store, clusters, ownNames, id } of places) {
       const reading = { store, unpack, hash, pause };
       const origin = originOf(content);
       // Without an origin, only the name of a file tells whether it is of the same cluster.
       const { clusters: found, unreadable: [reason] } = await clustersOfOwnNames(
-        origin === undefined ? [] : unnamed,
+        origin === undefined ? [] : ownNames,
         reading,
       );
-      // That file may be a later backup of this cluster.
-      if (reason !== undefined) known(err(reason));
+      // An unreadable file may be a later backup of this cluster.
+      if (reason !== undefined) throw unknownRevocations(reason);
       const files = [
         ...clusters.filter((one) => (id ?? origin)?.startsWith(one.id)),
         ...found.filter((one) => one.id === content.head.cluster.toHex()),
@@ -134,8 +133,8 @@ export async function revocationsAfter(
 }
 
 /**
- * Whoever names a place expects its newest state, which a file with a name of its own may have. A
- * cluster that was restored from this one may be its successor or only a test, so the user chooses.
+ * Refuses `content` as the newest state of a place if a file with a name of its own is newer. A file
+ * of a cluster that was restored from this one counts too, unless the user has chosen the cluster.
  */
 export async function checkNoNewerFile(
   app: BackupApp,
@@ -198,8 +197,8 @@ async function neighboursOf(
   if (!names.ok && id === undefined) return undefined;
   const others = known(names).filter((one) => one !== name && BACKUP_FILE.test(one));
   if (others.length === 0 && id === undefined) return undefined;
-  const unnamed = others.filter(hasOwnName);
-  return { store, clusters: known(await listClusters(store)), unnamed, id };
+  const ownNames = others.filter(hasOwnName);
+  return { store, clusters: known(await listClusters(store)), ownNames, id };
 }
 
 /** The later backups may be beside a link, or beside its target if that is in another directory. */
@@ -286,10 +285,12 @@ function revisionOf({ head }: Content): number {
 
 function known<T>(result: Result<T, string | { readonly reason: string }>): T {
   if (result.ok) return result.value;
-  const { error } = result;
-  throw new CommandError(
-    `the later backups tell what must stay revoked, but ${
-      typeof error === "string" ? error : error.reason
-    }\nto restore tokens and rules as they were, give --revive-revoked`,
+  throw unknownRevocations(typeof result.error === "string" ? result.error : result.error.reason);
+}
+
+function unknownRevocations(reason: string): CommandError {
+  return new CommandError(
+    `the later backups tell what must stay revoked, but ${reason}\n` +
+      "to restore tokens and rules as they were, give --revive-revoked",
   );
 }

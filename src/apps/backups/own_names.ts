@@ -36,8 +36,11 @@ export async function clustersOfOwnNames(
   const [broken, unreadable]: [string[], string[]] = [[], []];
   for (const file of files) {
     const end = await readBackupTrailer(store.read(file), hash);
-    if (!end.ok && !end.error.isArchived) broken.push(end.error.reason);
-    if (end.ok ? end.value.mayBePipe : !end.error.isArchived) continue;
+    if (end.ok && end.value.mayBePipe) continue;
+    if (!end.ok && !end.error.isArchived) {
+      broken.push(end.error.reason);
+      continue;
+    }
     const source = unpack(sourceInStore(store, file));
     const read = await readBackup(source, ({ head }) => Promise.resolve(ok(head)), hash);
     if (read.ok) {
