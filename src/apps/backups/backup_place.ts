@@ -8,6 +8,7 @@ import {
   listClusters,
   listFiles,
   parseChangeFileName,
+  pathInStore,
   replayTo,
   type RestoreTarget,
   Scratch,
@@ -16,6 +17,7 @@ import {
   unpackBackup,
   type Verification,
   verifyCluster,
+  withoutDamageAdvice,
 } from "../../storage/backup/mod.ts";
 import {
   CommandError,
@@ -27,7 +29,7 @@ import {
 import { type BackupLocation, type Moment, timeText } from "../../model/mod.ts";
 import { readIdentities } from "./age_keys.ts";
 import { checkNoNewerFile } from "./later_backups.ts";
-import type { Reading } from "./own_names.ts";
+import { listOwnNames, type Reading, readOwnNames } from "./own_names.ts";
 import {
   backupLocation,
   type BackupReadOptions,
@@ -36,6 +38,8 @@ import {
   withCounter,
 } from "./stored_backup.ts";
 import type { BackupApp } from "./backup_app.ts";
+
+const FILES_SHOWN_MAX = 10;
 
 export type PlaceFlags = {
   readonly at?: Moment | undefined;
@@ -83,7 +87,7 @@ export async function findPlace(
       orThrow(listed);
       const isPlace = isDirectory || name === "" || at !== undefined ||
         await isPrefix(store, location);
-      if (isPlace) throw new CommandError(noBackups(shown));
+      if (isPlace) return { store, all: [], clusters: [] };
     }
   }
   if (at === undefined && (clusterId === undefined || checksClusterId)) return undefined;
@@ -103,8 +107,31 @@ function isDirectoryAt({ ports: { disk } }: BackupApp, path: string): boolean {
   ) ?? false;
 }
 
-function noBackups(place: string): string {
-  return `${place} has no full backup with a name that Keva has given it; name one file, or another location`;
+/** The refusal of a place in which Keva has named no file. It lists what the user can name instead. */
+async function noNamedBackups(app: BackupApp, reading: Reading): Promise<CommandError> {
+  const { store } = reading;
+  const { clusters, failed } = await readOwnNames(await listOwnNames(app, store), reading);
+  const pathOf = (file: string) => printableText(pathInStore(store, file));
+  const lines = [
+    ...clusters.flatMap(({ full }) => full).sort((a, b) => b.revision - a.revision)
+      .map(({ file, revision }) => `  ${pathOf(file)} has revision ${revision}`),
+    ...failed.map((fault) => `  ${withoutDamageAdvice(fault)}`),
+  ];
+  if (lines.length === 0) return noBackups(store);
+  const more = lines.length - FILES_SHOWN_MAX;
+  return new CommandError(
+    [
+      `${printableText(store.location)} has only backups with names of your choice; name one file:`,
+      ...lines.slice(0, FILES_SHOWN_MAX),
+      ...more > 0 ? [`  and ${more} more`] : [],
+    ].join("\n"),
+  );
+}
+
+export function noBackups({ location }: BackupStore): CommandError {
+  return new CommandError(
+    `${printableText(location)} has no full backup; name a file, or another location`,
+  );
 }
 
 function selected(
@@ -190,6 +217,10 @@ export async function withBackup<T>(
   const stored = { argument, config, signal, identities };
   const place = await findPlace(app, request);
   if (place === undefined) return await use(stored);
+  const { store } = place;
+  if (place.all.length === 0) {
+    throw await readingIn(app, { ...stored, store }, (reading) => noNamedBackups(app, reading));
+  }
   const files = onlyCluster(place);
   const target = targetOf(app, at, files);
   request.checkChoice?.(files, place.all);
@@ -201,11 +232,10 @@ export async function withBackup<T>(
     warnOfLaterBackup(app, files);
   }
   return await withScratch(app, scratchPath?.(), async (scratch) => {
-    const replayed = await withCounter(app, signal, async (options) => {
-      const unpack: Reading["unpack"] = (source) => unpackBackup(source, { ...app, identities });
-      const reading = { ...options, store: place.store, unpack };
+    const replayed = await readingIn(app, { ...stored, store }, async (reading) => {
       const onSkipped = (reason: string) => app.warn(reason);
-      const state = await replayTo(target, { ...reading, files, scratch, copies, onSkipped });
+      const options = { ...reading, files, scratch, copies, onSkipped, targetName: atName };
+      const state = await replayTo(target, options);
       if (state.ok && target === undefined) {
         const isChosen = request.clusterId !== undefined || request.checksClusterId === true;
         await checkNoNewerFile(app, state.value, { ...reading, atName, id: files.id, isChosen });
@@ -227,19 +257,28 @@ export async function withBackup<T>(
   });
 }
 
+type Access = Pick<BackupReadOptions, "identities" | "signal"> & { readonly store: BackupStore };
+
+export function readingIn<T>(
+  app: BackupApp,
+  { store, identities = [], signal }: Access,
+  read: (reading: Reading) => Promise<T>,
+): Promise<T> {
+  const unpack: Reading["unpack"] = (source) => unpackBackup(source, { ...app, identities });
+  return withCounter(app, signal, (options) => read({ ...options, store, unpack }));
+}
+
 export function verifyFiles(
   app: BackupApp,
-  { store, files }: { readonly store: BackupStore; readonly files: ClusterFiles },
-  { identities = [], signal }: Pick<BackupReadOptions, "identities" | "signal">,
+  files: ClusterFiles,
+  access: Access,
 ): Promise<Verification> {
-  return withCounter(app, signal, (options) =>
+  return readingIn(app, access, (reading) =>
     verifyCluster({
-      ...options,
-      store,
+      ...reading,
       files,
       age: app.age,
-      hasKey: identities.length > 0,
-      unpack: (source) => unpackBackup(source, { ...app, identities }),
+      hasKey: Boolean(access.identities?.length),
       withScratch: (use) => withScratch(app, undefined, use),
     }));
 }

@@ -15,6 +15,7 @@ import {
   sourceInStore,
   splitLocation,
   unpackBackup,
+  withoutDamageAdvice,
 } from "../../storage/backup/mod.ts";
 import {
   bytesEqual,
@@ -33,13 +34,7 @@ import {
 } from "../../consensus/members/mod.ts";
 import { AUTHORITY } from "../../api/service/mod.ts";
 import { restoresBefore } from "../../server/setup/mod.ts";
-import {
-  BACKUP_FILE,
-  clustersOfOwnNames,
-  hasOwnName,
-  listOwnNames,
-  type Reading,
-} from "./own_names.ts";
+import { isPlainFile, listOwnNames, type Reading, readOwnNames } from "./own_names.ts";
 import { keepRecipients, keepRevocations, type LaterState } from "./revocations.ts";
 import {
   backupLocation,
@@ -49,6 +44,9 @@ import {
   withCounter,
 } from "./stored_backup.ts";
 import type { BackupApp } from "./backup_app.ts";
+
+/** The files beside a named one that must be read. Its directory may hold anything else. */
+const BACKUP_FILE = /\.snap(\.gz|\.age)*$/;
 
 type Content = Pick<CheckedBackup, "head" | "records">;
 
@@ -101,12 +99,13 @@ export async function revocationsAfter(
       const reading = { store, unpack, hash, pause };
       const origin = originOf(content);
       // Without an origin, only the name of a file tells whether it is of the same cluster.
-      const { clusters: found, unreadable: [reason] } = await clustersOfOwnNames(
+      const { clusters: found, failed } = await readOwnNames(
         origin === undefined ? [] : ownNames,
         reading,
       );
       // An unreadable file may be a later backup of this cluster.
-      if (reason !== undefined) throw unknownRevocations(reason);
+      const unread = failed.find(({ isWithinReach }) => isWithinReach);
+      if (unread !== undefined) throw unknownRevocations(unread.reason);
       const files = [
         ...clusters.filter((one) => (id ?? origin)?.startsWith(one.id)),
         ...found.filter((one) => one.id === content.head.cluster.toHex()),
@@ -142,19 +141,16 @@ export async function checkNoNewerFile(
   { atName, id, isChosen, ...reading }: Reading & { atName: string; id: string; isChosen: boolean },
 ): Promise<void> {
   const { store, unpack } = reading;
-  const { clusters, broken, unreadable } = await clustersOfOwnNames(
-    await listOwnNames(store),
-    reading,
-  );
+  const { clusters, failed } = await readOwnNames(await listOwnNames(app, store), reading);
   // These files may be of another cluster, so they must not stop a restore.
-  const doubts = [...broken, ...unreadable];
+  const doubts = failed.map(withoutDamageAdvice);
   const start = revisionOf(content);
   const later = clusters.flatMap(({ full }) => full).filter(({ revision }) => revision > start)
     .sort((a, b) => b.revision - a.revision);
   const newestOf = async (files: typeof later, isWanted: (backup: Content) => boolean) => {
     for (const { file, revision } of files) {
       const read = await checkBackup(unpack(sourceInStore(store, file)), reading);
-      if (!read.ok) doubts.push(read.error.reason);
+      if (!read.ok) doubts.push(withoutDamageAdvice(read.error));
       else if (isWanted(read.value)) {
         return { path: printableText(pathInStore(store, file)), revision };
       }
@@ -197,7 +193,7 @@ async function neighboursOf(
   if (!names.ok && id === undefined) return undefined;
   const others = known(names).filter((one) => one !== name && BACKUP_FILE.test(one));
   if (others.length === 0 && id === undefined) return undefined;
-  const ownNames = others.filter(hasOwnName);
+  const ownNames = others.filter((one) => !parseBackupName(one) && isPlainFile(app, store, one));
   return { store, clusters: known(await listClusters(store)), ownNames, id };
 }
 

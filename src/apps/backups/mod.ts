@@ -11,7 +11,9 @@ export { type BackupItem, readBackupItems, readItemsOfMoment } from "./backup_it
 export {
   findPlace,
   momentText,
+  noBackups,
   type PlaceFlags,
+  readingIn,
   type StoreListing,
   verifyFiles,
   warnOfLaterBackup,
@@ -22,7 +24,7 @@ export { EtcdCompactedError, EtcdReader } from "./etcd_data.ts";
 export { readEtcdUsers } from "./etcd_users.ts";
 export { EtcdWriter, PARTLY_WRITTEN } from "./etcd_writer.ts";
 export { newerBackups } from "./newer_backups.ts";
-export { listOwnNames } from "./own_names.ts";
+export { isMarkedAsBackup, listOwnNames } from "./own_names.ts";
 export {
   restoreConfiguredNode,
   restoreDirectory,

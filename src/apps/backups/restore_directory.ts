@@ -65,10 +65,11 @@ export async function restoreDirectory(
       app.notice("the operator token in the data directory can give access back");
     }
     if (restored.hasCredentials) {
+      const known = kept?.successors.length
+        ? "the last saved write"
+        : `revision ${kept?.revision ?? restored.from}`;
       app.warn(
-        `tokens and client certificates that were revoked after revision ${
-          kept?.revision ?? restored.from
-        } are valid again. ` +
+        `tokens and client certificates that were revoked after ${known} are valid again. ` +
           'Before clients connect, check "keva token list", "keva ca list" and "keva policy list", ' +
           'and end them with "keva token revoke" and "keva ca revoke"',
       );
@@ -148,7 +149,14 @@ export function restoreConfiguredNode(
       const records = kept?.after ?? content?.records;
       if (records !== undefined) checkKeysKnown(config, records, ageIdentity !== undefined);
       const options = { ...request, ...node, refusalAsFounder, kept, signal };
-      return { ...await restoreDirectory(app, backup, options), moment: stored.moment };
+      const restored = await restoreDirectory(app, backup, options);
+      if (stored.moment === undefined && kept !== undefined && kept.revision > restored.from) {
+        app.notice(
+          `that file has revision ${restored.from}; the backups beside it go on to revision ` +
+            `${kept.revision}, and their later writes are not restored`,
+        );
+      }
+      return { ...restored, moment: stored.moment };
     });
   return app.runInterruptibly(
     "nothing was restored",

@@ -37,6 +37,8 @@ export type BackupComparison = Selection & Omit<PlaceFlags, "at"> & {
   readonly since: PlaceFlags["at"];
   /** A later moment in the backups. Only the keys that have changed up to it are compared. */
   readonly until: PlaceFlags["at"];
+  /** What the command calls the two moments. */
+  readonly flagNames: { readonly since: string; readonly until: string };
   /** The ID of the cluster to be changed. The backup of another one needs `clusterId`. */
   readonly origin?: string | undefined;
   readonly signal: AbortSignal;
@@ -61,6 +63,7 @@ export async function compareWithBackup(
     [latin1Text(app.ports.hash.sha256(value)), lease ?? expiresMs, contentType].join();
   const { revision: until } = options.until === undefined ? {} : await readMoment(app, options, {
     at: options.until,
+    atName: options.flagNames.until,
     take: (item) => {
       const { key, revision, expiresMs = Infinity } = item;
       itemsAtEnd.set(latin1Text(key), { revision, expiresMs, digest: digestOf(versionOf(item)) });
@@ -106,6 +109,7 @@ export async function compareWithBackup(
   };
   const { revision: since, isPlace } = await readMoment(app, options, {
     at: options.since,
+    atName: options.flagNames.since,
     revisionMax: until,
     take: async (item) => await compare(item.key, versionOf(item), await presentAt(item.key)),
   });
@@ -115,6 +119,7 @@ export async function compareWithBackup(
 
 type Reading = {
   readonly at: PlaceFlags["at"];
+  readonly atName: string;
   readonly revisionMax?: number | undefined;
   readonly take: (item: BackupItem) => void | Promise<void>;
 };
@@ -122,16 +127,9 @@ type Reading = {
 function readMoment(
   app: BackupApp,
   { key, prefix = key as Uint8Array, backup: argument, ...flags }: BackupComparison,
-  { at, revisionMax = Infinity, take }: Reading,
+  { at, atName, revisionMax = Infinity, take }: Reading,
 ): Promise<{ revision: number; isPlace: boolean }> {
-  const request = {
-    ...flags,
-    argument,
-    at,
-    atName: "the moment",
-    copies: 2,
-    checksClusterId: true,
-  };
+  const request = { ...flags, argument, at, atName, copies: 2, checksClusterId: true };
   return withBackup(app, request, async (stored) => {
     let revision = 0;
     await readBackupItems(app, {

@@ -66,6 +66,7 @@ export {
   pathInStore,
   readBackup,
   sourceInStore,
+  withoutDamageAdvice,
 } from "./format/file.ts";
 export {
   encodeImportAsBackup,

@@ -2,11 +2,15 @@
 
 import { Command } from "@commander-js/extra-typings";
 import {
+  type BackupStore,
+  checkBackup,
   type CheckedBackup,
   checkEncryptedFile,
   ENCRYPTED_SUFFIX,
+  sourceInStore,
   splitLocation,
   type Verification,
+  withoutDamageAdvice,
 } from "../../../storage/backup/mod.ts";
 import { bytesText, CommandError, printableText } from "../../../base/mod.ts";
 import { timeText } from "../../../model/mod.ts";
@@ -16,8 +20,11 @@ import {
   type BackupReadOptions,
   checkBackupFrom,
   findPlace,
+  isMarkedAsBackup,
   listOwnNames,
+  noBackups,
   readIdentities,
+  readingIn,
   type StoreListing,
   verifyFiles,
   warnOfLaterBackup,
@@ -32,9 +39,9 @@ import { warn } from "../io/messages.ts";
 
 const EPILOGUE = `
 Runs the checks of "keva restore": verifies every checksum, decodes all data, and compares the digest.
-For a directory or bucket, it checks all files that Keva has named, replays the changes, and lists the
-revisions that can be restored. Without --age-identity, encrypted files are compared with their checksum
-files. The exit code is 1 when a file is damaged or missing.
+For a directory or bucket, it checks all backups, replays the changes, and lists the revisions that can be
+restored. Without --age-identity, encrypted files are compared with their checksum files. The exit code is 1
+when a file is damaged or missing.
 
 Examples:
   keva backup verify shop.snap
@@ -101,7 +108,7 @@ async function verifyPlace(
 ): Promise<void> {
   const faults: string[] = [];
   for (const files of clusters) {
-    const found = await verifyFiles(context, { store, files }, stored);
+    const found = await verifyFiles(context, files, { ...stored, store });
     const counts = `${files.full.length} full, ${files.changes.length} with changes`;
     const title = `Cluster ${
       printableText(files.cluster)
@@ -119,14 +126,38 @@ async function verifyPlace(
     warnOfLaterBackup(context, files);
     faults.push(...found.faults);
   }
-  for (const file of await listOwnNames(store)) {
-    context.stdout.write(`${printableText(file)} was not checked; to check it, name that file.\n`);
-  }
+  const own = await verifyOwnNames(context, store, stored);
+  faults.push(...own.faults);
+  if (clusters.length + own.soundCount + faults.length === 0) throw noBackups(store);
   if (faults.length === 0) return;
   const more = faults.length > FAULTS_SHOWN_MAX
     ? [`and ${faults.length - FAULTS_SHOWN_MAX} more`]
     : [];
   throw new CommandError([...faults.slice(0, FAULTS_SHOWN_MAX), ...more].join("\n"));
+}
+
+async function verifyOwnNames(
+  context: BackupContext,
+  store: BackupStore,
+  stored: BackupReadOptions,
+): Promise<{ soundCount: number; faults: string[] }> {
+  const result = { soundCount: 0, faults: [] as string[] };
+  for (const file of await listOwnNames(context, store)) {
+    const checked = await readingIn(
+      context,
+      { ...stored, store },
+      (reading) => checkBackup(reading.unpack(sourceInStore(store, file)), reading),
+    );
+    if (checked.ok) {
+      result.soundCount++;
+      context.stdout.write(`${printableText(file)} can be restored: ${contentOf(checked.value)}\n`);
+    } else if (isMarkedAsBackup(file)) {
+      const reason = withoutDamageAdvice(checked.error);
+      if (checked.error.isDamaged) result.faults.push(reason);
+      else context.stdout.write(`Not checked: ${reason}\n`);
+    }
+  }
+  return result;
 }
 
 function resultLines(context: Context, { chains, archived, isByChecksum }: Verification): string[] {

@@ -87,7 +87,8 @@ export function diffCommand(context: Context) {
         }
       } else {
         const { clusterId, ageIdentity } = options;
-        const source = { ...selection, backup, clusterId, ageIdentity, since, until };
+        const flagNames = { since: "--since", until: "--until" };
+        const source = { ...selection, backup, clusterId, ageIdentity, since, until, flagNames };
         await runInterruptibly(
           context,
           "the output is incomplete",

@@ -120,6 +120,7 @@ export async function revertFromBackup(
       compareWithBackup(backupContextOf(context), client, {
         ...target,
         ...source,
+        flagNames: { since: "--to", until: "--from" },
         origin,
         signal,
         visit,

@@ -94,7 +94,7 @@ export async function foundCluster(
     options.warn(
       `the backup was not read again, because ${
         printableText(directory)
-      } has the data of an earlier run; for another backup, use another --working-directory`,
+      } has the data of an earlier run; to restore anew, move that directory aside first`,
     );
   }
   const notes = restored === undefined ? news : [...news, restored];

@@ -22,10 +22,11 @@ export function checkRevisionsUnused(
   if (latest === undefined) return undefined;
   const highest = highestOf(latest);
   const isPassed = restoresBefore(highest) <= restoresBefore(continuesAfter);
-  const name = `${printableText(latest.cluster)} (${latest.id})`;
-  return isPassed
-    ? undefined
-    : `the backup location also has backups of the restored cluster ${name}, whose ` +
-      "revisions must not be used again; restore those to keep its writes, or to go on without " +
-      `them, give --after-revision ${highest}`;
+  // A file with a name of its own does not tell the name or the ID of its cluster.
+  const name = latest.full.at(-1)?.file === latest.cluster
+    ? `of a restored cluster, such as ${printableText(latest.cluster)}`
+    : `of the restored cluster ${printableText(latest.cluster)} (${latest.id})`;
+  return isPassed ? undefined : `the backup location also has backups ${name}, whose ` +
+    "revisions must not be used again; restore those to keep its writes, or to go on without " +
+    `them, give --after-revision ${highest}`;
 }

@@ -51,6 +51,8 @@ export type ReplayOptions = LoadOptions & {
   readonly scratch: Scratch;
   /** How often the state will be read. */
   readonly copies?: number;
+  /** The flag that gives the target, for the advice in errors. */
+  readonly targetName?: string;
   /** Called with the reason if an older full backup is used in place of a damaged one. */
   readonly onSkipped?: (reason: string) => void;
   /** Called with the number of files that are done, and the number that will probably be read. */
@@ -271,13 +273,16 @@ class Replay {
   }
 
   #refusal(target: RestoreTarget, cause: string): string {
-    const { full } = this.#options.files;
+    const { files: { full }, targetName } = this.#options;
     const { revision, timeMs } = this.#checked;
-    const next = full.find((base) => base.revision > this.#state.applied);
+    // A later backup up to the target has been tried already, so it is no way out.
+    const triedUpTo = Math.max(this.#state.applied, typeof target === "number" ? target : 0);
+    const next = full.find((base) => base.revision > triedUpTo);
     const later = next === undefined
       ? ""
       : `, and the next one is ${next.revision} (about ${timeText(next.atMs)})`;
+    const advice = targetName === undefined ? "" : `; give such a revision with ${targetName}`;
     return `${targetText(target)} cannot be restored: ${cause}; the last revision before it that ` +
-      `can be is ${revision} (${timeText(timeMs)})${later}; give such a revision instead`;
+      `can be is ${revision} (${timeText(timeMs)})${later}${advice}`;
   }
 }

@@ -249,15 +249,68 @@ Deno.test("a newer backup with a name of its own is not passed over in its direc
     assert.deepEqual([printed.exit, printed.stdout], [1, ""]);
     assert.match(printed.stderr, RegExp(`/b/newer.snap has revision .* by --at ${revision}\n`));
     assert.equal((await backup("print", "/b", "--at", revision)).exit, 0);
-    assert.match((await backup("verify", "/b")).stdout, /^newer.snap was not checked/m);
+    assert.match((await backup("verify", "/b")).stdout, /^newer.snap can be restored: 4 items/m);
     const whole = read(disk, "/b/newer.snap");
-    for (const length of [whole.length / 2, 30]) {
+    disk.rename("/b/newer.snap", "/b/friday.bak");
+    assert.match((await backup("print", "/b")).stderr, /^keva: \/b\/friday.bak has revision/);
+    disk.remove("/b/friday.bak");
+    writeFile(disk, "/b/notes.txt", new TextEncoder().encode("no backup"));
+    for (const length of [whole.length / 2, 30, 0]) {
       disk.remove("/b/newer.snap");
       writeFile(disk, "/b/newer.snap", whole.slice(0, length));
       const doubting = await backup("print", "/b");
       assert.equal(doubting.exit, 0);
       assert.match(doubting.stderr, /may be newer is left out: \/b\/newer.snap /);
+      const verified = await backup("verify", "/b");
+      assert.equal(verified.exit, 1);
+      assert.match(verified.stderr, /^keva: \/b\/newer.snap [^\n]*\n$/);
     }
+    disk.remove("/b/newer.snap");
+    writeFile(disk, "/b/newer.snap.zst", Uint8Array.fromHex("28b52ffd00"));
+    assert.match((await backup("print", "/b")).stderr, /left out: \S+zst is compressed with zstd/);
+    const verified = await backup("verify", "/b");
+    assert.deepEqual([verified.exit, verified.stderr], [0, ""]);
+    assert.match(verified.stdout, /^Not checked: \/b\/newer.snap.zst is compressed/m);
+  }));
+
+Deno.test("a directory with only names of the user's choice is verified, and lists its backups", () =>
+  withItems(async (cluster, disk) => {
+    disk.makeDirectory("/b");
+    const backup = (...args: string[]) => on(cluster, ["backup", ...args], { disk });
+    writeFile(disk, "/b/notes.txt", new TextEncoder().encode("no backup"));
+    for (const command of ["verify", "print"]) {
+      assert.match((await backup(command, "/b")).stderr, /^keva: \/b has no full backup;/);
+    }
+    await backup("/b/z.snap");
+    await cluster.node("n1").client().put("important", "new");
+    await backup("/b/a.snap");
+    const verified = await backup("verify", "/b");
+    assert.deepEqual([verified.exit, verified.stdout.match(/can be restored/g)?.length], [0, 2]);
+    const printed = await backup("print", "/b");
+    assert.equal(printed.exit, 1);
+    assert.match(
+      printed.stderr,
+      /name one file:\n.* \/b\/a.snap has revision \d+\n.* \/b\/z.snap /,
+    );
+  }));
+
+Deno.test("in place of a damaged newest backup, only a sound revision is offered", () =>
+  withItems(async (cluster, disk) => {
+    disk.makeDirectory("/b");
+    const backup = (...args: string[]) => on(cluster, ["backup", ...args], { disk });
+    const revision = /as of revision (\d+)/.exec((await backup("/b")).stdout)?.[1] as string;
+    await cluster.node("n1").client().put("important", "new");
+    const newest = /^Wrote (\S+)/.exec((await backup("/b")).stdout)?.[1] as string;
+    const half = read(disk, newest).slice(0, 1000);
+    disk.remove(newest);
+    writeFile(disk, newest, half);
+    const { exit, stderr } = await backup("print", "/b");
+    assert.equal(exit, 1);
+    assert.match(
+      stderr,
+      RegExp(`can be is ${revision} \\([^)]*\\); give such a revision with --at`),
+    );
+    assert.doesNotMatch(stderr, /no later write is saved/);
   }));
 
 Deno.test("nothing is left of a backup whose connection breaks, whose disk is full, or after Ctrl-C", () =>

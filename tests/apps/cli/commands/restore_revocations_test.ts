@@ -151,6 +151,14 @@ Deno.test("a named file keeps the revocations of the later backups beside it, wh
   assert.deepEqual((await restore(disk, "own/monday.snap")).tokens, ["kept"]);
 });
 
+Deno.test("the restore of a named file says if there are later writes beside it", async () => {
+  const { disk, change } = await started({ isContinuous: false });
+  const older = lastIn(disk, BACKUPS);
+  await change([token("later")]);
+  assert.match((await restore(disk, older)).stderr, /the backups beside it go on to revision \d+/);
+  assert.doesNotMatch((await restore(disk, lastIn(disk, BACKUPS))).stderr, /beside it/);
+});
+
 Deno.test("a revocation counts after a damaged or missing change file", async () => {
   for (const isMissing of [false, true]) {
     const { disk, change } = await started();
@@ -277,8 +285,9 @@ Deno.test("what a restored cluster has revoked stays revoked in a second restore
   await cluster.start("n1");
   await cluster.clock.advance(20_000);
   const last = await change([TOKENS.delete("leaked")]);
-  const { tokens } = await restore(disk, BACKUPS, "--cluster-id", id, "--after-revision", last);
-  assert.deepEqual(tokens, ["kept", "newer"]);
+  const second = await restore(disk, BACKUPS, "--cluster-id", id, "--after-revision", last);
+  assert.deepEqual(second.tokens, ["kept", "newer"]);
+  assert.match(second.stderr, /revoked after the last saved write are valid again/);
   const file = `${BACKUPS}/${disk.list(BACKUPS).find((name) => name.includes(id.slice(0, 8)))}`;
   const again = await keva(["restore", file, "-c", "keva.toml", "-i", "host1", "-w", "d"], {
     disk,
@@ -290,7 +299,10 @@ Deno.test("what a restored cluster has revoked stays revoked in a second restore
   const [newer] = disk.list(BACKUPS).filter((name) => /-0001\d{12}-.*snap$/.test(name));
   writeFile(disk, "own/after.snap", disk.read(`${BACKUPS}/${newer}`, 1e7));
   const named = ["restore", "own/before.snap", "-c", "keva.toml", "-i", "host1", "-w", "d"];
-  assert.match((await keva(named, { disk })).stderr, /after\.snap .* must not be used again/);
+  assert.match(
+    (await keva(named, { disk })).stderr,
+    /such as after\.snap, whose revisions must not/,
+  );
   // Only the user knows whether the restored cluster has taken over.
   writeFile(disk, `own/${file.split("/").at(-1)}`, disk.read(file, 1e7));
   const print = (...flags: string[]) => keva(["backup", "print", "own", ...flags], { disk });

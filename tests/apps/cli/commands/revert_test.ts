@@ -685,7 +685,7 @@ Deno.test("a revert from backups keeps later writes, but not a repetition of the
       `revert app/ --backup ${BACKUPS} --to ${revisions[0]} --from 2020-01-01T01:00Z --yes`,
       { disk },
     );
-    assert.match(late.stderr, /give such a revision instead/);
+    assert.match(late.stderr, /give such a revision with --from/);
   }));
 
 for (const quota of ["q/", "q/in_"]) {
