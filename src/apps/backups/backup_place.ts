@@ -14,7 +14,6 @@ import {
   Scratch,
   StoreError,
   traceText,
-  unpackBackup,
   type Verification,
   verifyCluster,
   withoutDamageAdvice,
@@ -29,13 +28,15 @@ import {
 import { type BackupLocation, type Moment, timeText } from "../../model/mod.ts";
 import { readIdentities } from "./age_keys.ts";
 import { checkNoNewerFile } from "./later_backups.ts";
-import { listOwnNames, type Reading, readOwnNames } from "./own_names.ts";
+import { ownNamesAmong, readOwnNames } from "./own_names.ts";
 import {
   backupLocation,
   type BackupReadOptions,
   encodeImageAsBackup,
   interruptBy,
-  withCounter,
+  type Reading,
+  readingIn,
+  type StoreAccess,
 } from "./stored_backup.ts";
 import type { BackupApp } from "./backup_app.ts";
 
@@ -97,8 +98,10 @@ export async function findPlace(
 
 async function isPrefix(store: BackupStore, location: BackupLocation): Promise<boolean> {
   if (location.kind === "s3" && location.key === "") return true;
-  const changes = await listFiles(store.folder(CHANGES_FOLDER));
-  return changes.ok && changes.value.length > 0;
+  const lists = await Promise.all(
+    [store, store.folder(CHANGES_FOLDER)].map((one) => listFiles(one)),
+  );
+  return lists.some((names) => names.ok && names.value.length > 0);
 }
 
 function isDirectoryAt({ ports: { disk } }: BackupApp, path: string): boolean {
@@ -110,7 +113,10 @@ function isDirectoryAt({ ports: { disk } }: BackupApp, path: string): boolean {
 /** The refusal of a place in which Keva has named no file. It lists what the user can name instead. */
 async function noNamedBackups(app: BackupApp, reading: Reading): Promise<CommandError> {
   const { store } = reading;
-  const { clusters, failed } = await readOwnNames(await listOwnNames(app, store), reading);
+  const { clusters, failed } = await readOwnNames(
+    ownNamesAmong(app, store, orThrow(await listFiles(store))),
+    reading,
+  );
   const pathOf = (file: string) => printableText(pathInStore(store, file));
   const lines = [
     ...clusters.flatMap(({ full }) => full).sort((a, b) => b.revision - a.revision)
@@ -237,7 +243,7 @@ export async function withBackup<T>(
       const options = { ...reading, files, scratch, copies, onSkipped, targetName: atName };
       const state = await replayTo(target, options);
       if (state.ok && target === undefined) {
-        const isChosen = request.clusterId !== undefined || request.checksClusterId === true;
+        const isChosen = request.clusterId !== undefined;
         await checkNoNewerFile(app, state.value, { ...reading, atName, id: files.id, isChosen });
       }
       return state;
@@ -257,21 +263,10 @@ export async function withBackup<T>(
   });
 }
 
-type Access = Pick<BackupReadOptions, "identities" | "signal"> & { readonly store: BackupStore };
-
-export function readingIn<T>(
-  app: BackupApp,
-  { store, identities = [], signal }: Access,
-  read: (reading: Reading) => Promise<T>,
-): Promise<T> {
-  const unpack: Reading["unpack"] = (source) => unpackBackup(source, { ...app, identities });
-  return withCounter(app, signal, (options) => read({ ...options, store, unpack }));
-}
-
 export function verifyFiles(
   app: BackupApp,
   files: ClusterFiles,
-  access: Access,
+  access: StoreAccess,
 ): Promise<Verification> {
   return readingIn(app, access, (reading) =>
     verifyCluster({

@@ -14,13 +14,13 @@ import {
   RecordSet,
   sourceInStore,
   splitLocation,
-  unpackBackup,
   withoutDamageAdvice,
 } from "../../storage/backup/mod.ts";
 import {
   bytesEqual,
   CommandError,
   ignoreDiskError,
+  orThrow,
   printableText,
   type Result,
 } from "../../base/mod.ts";
@@ -34,19 +34,20 @@ import {
 } from "../../consensus/members/mod.ts";
 import { AUTHORITY } from "../../api/service/mod.ts";
 import { restoresBefore } from "../../server/setup/mod.ts";
-import { isPlainFile, listOwnNames, type Reading, readOwnNames } from "./own_names.ts";
+import { hasBackupEnding, type OwnNames, ownNamesAmong, readOwnNames } from "./own_names.ts";
 import { keepRecipients, keepRevocations, type LaterState } from "./revocations.ts";
 import {
   backupLocation,
   type BackupReadOptions,
   checkBackupFrom,
   interruptBy,
-  withCounter,
+  type Reading,
+  readingIn,
 } from "./stored_backup.ts";
 import type { BackupApp } from "./backup_app.ts";
 
-/** The files beside a named one that must be read. Its directory may hold anything else. */
-const BACKUP_FILE = /\.snap(\.gz|\.age)*$/;
+const DOUBTS_SHOWN_MAX = 3;
+const NO_OWN_NAMES: OwnNames = { clusters: [], failed: [] };
 
 type Content = Pick<CheckedBackup, "head" | "records">;
 
@@ -71,8 +72,7 @@ type Request = BackupReadOptions & {
 type Neighbours = {
   readonly store: BackupStore;
   readonly clusters: readonly ClusterFiles[];
-  /** The files that look like backups, but have names that users have chosen. */
-  readonly ownNames: readonly string[];
+  readonly ownNames: OwnNames;
   /** The cluster of the restored backup, if a name tells it. */
   readonly id: string | undefined;
 };
@@ -89,46 +89,40 @@ export async function revocationsAfter(
   }
   if (places.length === 0) return undefined;
   const content = request.content ?? await checkBackupFrom(app, request);
-  const { gunzip, age } = app;
-  const unpacking = { gunzip, age, identities: request.identities ?? [] };
-  return await withCounter(app, request.signal, async ({ hash, pause }) => {
-    const unpack: Reading["unpack"] = (source) => unpackBackup(source, unpacking);
-    let own: RecordsAt = { records: new RecordSet(content.records), revision: revisionOf(content) };
-    const heirs: Successor[] = [];
-    for (const { store, clusters, ownNames, id } of places) {
-      const reading = { store, unpack, hash, pause };
-      const origin = originOf(content);
-      // Without an origin, only the name of a file tells whether it is of the same cluster.
-      const { clusters: found, failed } = await readOwnNames(
-        origin === undefined ? [] : ownNames,
-        reading,
-      );
-      // An unreadable file may be a later backup of this cluster.
-      const unread = failed.find(({ isWithinReach }) => isWithinReach);
-      if (unread !== undefined) throw unknownRevocations(unread.reason);
-      const files = [
-        ...clusters.filter((one) => (id ?? origin)?.startsWith(one.id)),
-        ...found.filter((one) => one.id === content.head.cluster.toHex()),
-      ];
+  const origin = originOf(content);
+  let own: RecordsAt = { records: new RecordSet(content.records), revision: revisionOf(content) };
+  const heirs: Successor[] = [];
+  for (const { store, clusters, ownNames, id } of places) {
+    // Without an origin, only the name of a file tells whether it is of the same cluster.
+    const { clusters: found, failed } = origin === undefined ? NO_OWN_NAMES : ownNames;
+    // An unreadable file may be a later backup of this cluster.
+    const unread = failed.find(({ file, isDamaged }) => hasBackupEnding(file) && !isDamaged);
+    if (unread !== undefined) throw unknownRevocations(unread.reason);
+    const files = [
+      ...clusters.filter((one) => (id ?? origin)?.startsWith(one.id)),
+      ...found.filter((one) => one.id === content.head.cluster.toHex()),
+    ];
+    const all = { clusters: [...clusters, ...found], id, restoresMax: request.restoresMax };
+    await readingIn(app, { ...request, store }, async (reading) => {
       own = await ownNewest(own, { files, origin }, reading);
-      const all = { clusters: [...clusters, ...found], id, restoresMax: request.restoresMax };
       heirs.push(...await successors(content, all, reading));
-    }
-    const states = [{ records: own.records, forkedAt: Infinity }, ...heirs];
-    const before = new RecordSet(content.records);
-    const restored = { records: new RecordSet(before), level: content.head.level, hash };
-    const notes = states.flatMap((later) => {
-      keepRecipients(restored.records, later);
-      return keepRevocations(restored, later);
     });
-    return {
-      before,
-      after: restored.records,
-      notes,
-      revision: own.revision,
-      successors: heirs.map(({ files }) => files),
-    };
+  }
+  const states = [{ records: own.records, forkedAt: Infinity }, ...heirs];
+  const before = new RecordSet(content.records);
+  const { hash } = app.ports;
+  const restored = { records: new RecordSet(before), level: content.head.level, hash };
+  const notes = states.flatMap((later) => {
+    keepRecipients(restored.records, later);
+    return keepRevocations(restored, later);
   });
+  return {
+    before,
+    after: restored.records,
+    notes,
+    revision: own.revision,
+    successors: heirs.map(({ files }) => files),
+  };
 }
 
 /**
@@ -141,7 +135,8 @@ export async function checkNoNewerFile(
   { atName, id, isChosen, ...reading }: Reading & { atName: string; id: string; isChosen: boolean },
 ): Promise<void> {
   const { store, unpack } = reading;
-  const { clusters, failed } = await readOwnNames(await listOwnNames(app, store), reading);
+  const names = ownNamesAmong(app, store, orThrow(await listFiles(store)));
+  const { clusters, failed } = await readOwnNames(names, reading);
   // These files may be of another cluster, so they must not stop a restore.
   const doubts = failed.map(withoutDamageAdvice);
   const start = revisionOf(content);
@@ -176,14 +171,19 @@ export async function checkNoNewerFile(
         `over, name that file, and if it was a test, give --cluster-id ${id}`,
     );
   }
-  for (const reason of doubts) app.warn(`a backup that may be newer is left out: ${reason}`);
+  for (const reason of doubts.slice(0, DOUBTS_SHOWN_MAX)) {
+    app.warn(`a file that may be a newer backup is left out: ${reason}`);
+  }
+  const more = doubts.length - DOUBTS_SHOWN_MAX;
+  if (more > 0) app.warn(`"keva backup verify" names ${more} more`);
 }
 
 async function neighboursOf(
   app: BackupApp,
-  { config, signal, moment }: Request,
+  request: Request,
   location: BackupLocation,
 ): Promise<Neighbours | undefined> {
+  const { config, signal, moment } = request;
   const { place, name } = moment ? { place: location, name: "" } : splitLocation(location);
   const id = moment?.clusterId ?? parseBackupName(name.replace(/\.gz\b/, ""))?.id;
   const store = await app.openStore(place, config);
@@ -191,10 +191,11 @@ async function neighboursOf(
   const names = await listFiles(store);
   // A file with a name of its own may be all that its user is allowed to see.
   if (!names.ok && id === undefined) return undefined;
-  const others = known(names).filter((one) => one !== name && BACKUP_FILE.test(one));
-  if (others.length === 0 && id === undefined) return undefined;
-  const ownNames = others.filter((one) => !parseBackupName(one) && isPlainFile(app, store, one));
-  return { store, clusters: known(await listClusters(store)), ownNames, id };
+  const others = ownNamesAmong(app, store, known(names).filter((one) => one !== name));
+  const ownNames = await readingIn(app, { ...request, store }, (how) => readOwnNames(others, how));
+  const clusters = known(await listClusters(store));
+  const count = clusters.length + ownNames.clusters.length + ownNames.failed.length;
+  return count === 0 ? undefined : { store, clusters, ownNames, id };
 }
 
 /** The later backups may be beside a link, or beside its target if that is in another directory. */

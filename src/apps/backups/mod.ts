@@ -13,7 +13,6 @@ export {
   momentText,
   noBackups,
   type PlaceFlags,
-  readingIn,
   type StoreListing,
   verifyFiles,
   warnOfLaterBackup,
@@ -24,7 +23,7 @@ export { EtcdCompactedError, EtcdReader } from "./etcd_data.ts";
 export { readEtcdUsers } from "./etcd_users.ts";
 export { EtcdWriter, PARTLY_WRITTEN } from "./etcd_writer.ts";
 export { newerBackups } from "./newer_backups.ts";
-export { isMarkedAsBackup, listOwnNames } from "./own_names.ts";
+export { mayBeBackup, ownNamesAmong } from "./own_names.ts";
 export {
   restoreConfiguredNode,
   restoreDirectory,
@@ -39,6 +38,8 @@ export {
   checkBackupFrom,
   encodeStateAsBackup,
   openBackupDestination,
+  readingIn,
   saveBackupTo,
+  type StoreAccess,
   withCounter,
 } from "./stored_backup.ts";

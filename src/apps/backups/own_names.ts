@@ -3,52 +3,53 @@
 import {
   type BackupFault,
   type BackupStore,
+  CHANGES_FOLDER,
   type ClusterFiles,
-  type LaterOptions,
-  listFiles,
   parseBackupName,
-  pathInStore,
   readBackup,
-  readBackupTrailer,
+  sourceInStore,
 } from "../../storage/backup/mod.ts";
-import { ignoreDiskError, ok, orThrow } from "../../base/mod.ts";
+import { ignoreDiskError, ok } from "../../base/mod.ts";
 import type { BackupApp } from "./backup_app.ts";
+import type { Reading } from "./stored_backup.ts";
 
-/** With more files than this that have no ".snap" in their names, a place is used for other things. */
-const UNMARKED_FILES_MAX = 100;
-const CHECKSUM_OR_UNFINISHED = /\.(sha256|tmp)$/;
+const BACKUP_ENDING = /\.snap(\.gz|\.age)*$/;
+/** With more files than this that lack the ending, a place is used for other things too. */
+const OTHER_FILES_MAX = 100;
+const COMPANION = /\.(sha256|tmp)$|\.changes\b/;
 
-export type Reading = Pick<LaterOptions, "store" | "unpack" | "hash" | "pause">;
-
-/** The files that may be backups, without those that Keva has named. */
-export async function listOwnNames(app: BackupApp, store: BackupStore): Promise<string[]> {
-  const files = orThrow(await listFiles(store)).filter((file) =>
-    parseBackupName(file) === null && !CHECKSUM_OR_UNFINISHED.test(file)
+/** Those of `names` that may be backups, without the ones that Keva has named. */
+export function ownNamesAmong(
+  { ports: { disk } }: BackupApp,
+  store: BackupStore,
+  names: readonly string[],
+): string[] {
+  const files = names.filter((file) =>
+    parseBackupName(file) === null && !COMPANION.test(file) && file !== CHANGES_FOLDER
   );
-  const marked = files.filter(isMarkedAsBackup);
-  const wanted = files.length - marked.length > UNMARKED_FILES_MAX ? marked : files;
-  return wanted.filter((file) => isPlainFile(app, store, file));
+  const likely = files.filter(hasBackupEnding);
+  const wanted = files.length - likely.length > OTHER_FILES_MAX ? likely : files;
+  if (disk.resolve === undefined || store.location.startsWith("s3://")) return wanted;
+  // Opening a pipe would wait for its writer.
+  return wanted.filter((file) =>
+    ignoreDiskError(() => disk.resolve?.(`${store.location}/${file}`))?.kind === "file"
+  );
 }
 
-export function isMarkedAsBackup(file: string): boolean {
-  return /\.snap\b/i.test(file);
+export function hasBackupEnding(file: string): boolean {
+  return BACKUP_ENDING.test(file);
 }
 
-/** Opening a pipe would wait for its writer. */
-export function isPlainFile({ ports }: BackupApp, store: BackupStore, file: string): boolean {
-  const resolved = ignoreDiskError(() => ports.disk.resolve?.(pathInStore(store, file)));
-  return (resolved?.kind ?? "file") === "file";
+/** False if a file that cannot be read as a backup is evidently something else. */
+export function mayBeBackup(file: string, { isForeign }: BackupFault): boolean {
+  return hasBackupEnding(file) || !isForeign;
 }
 
 export type OwnNames = {
   /** Grouped by the cluster id in their heads, and named after their newest file. */
   readonly clusters: readonly ClusterFiles[];
-  /** The files that are marked as backups, but cannot be read. */
-  readonly failed: readonly (BackupFault & {
-    readonly file: string;
-    /** Whether something can make it readable, such as a key. */
-    readonly isWithinReach: boolean;
-  })[];
+  /** The files that may be backups, but cannot be read. */
+  readonly failed: readonly (BackupFault & { readonly file: string })[];
 };
 
 export async function readOwnNames(
@@ -58,19 +59,12 @@ export async function readOwnNames(
   const all: ClusterFiles["full"][number][] = [];
   const failed: OwnNames["failed"][number][] = [];
   for (const file of files) {
-    const chunks = store.read(file);
-    const end = await readBackupTrailer(chunks, hash);
-    const source = unpack({ path: pathInStore(store, file), chunks });
-    const read = end.ok
-      ? await readBackup(source, ({ head }) => Promise.resolve(ok(head)), hash)
-      : end;
+    const source = unpack(sourceInStore(store, file));
+    const read = await readBackup(source, ({ head }) => Promise.resolve(ok(head)), hash);
     if (read.ok) {
       const [id, revision] = [read.value.cluster.toHex(), read.value.ref.position.index];
       all.push({ file, cluster: file, id, revision, atMs: 0, hasChecksum: false });
-    } else if (isMarkedAsBackup(file)) {
-      const { isArchived = false, isDamaged } = read.error;
-      failed.push({ ...read.error, file, isWithinReach: isArchived || (end.ok && !isDamaged) });
-    }
+    } else if (mayBeBackup(file, read.error)) failed.push({ ...read.error, file });
   }
   all.sort((a, b) => a.revision - b.revision);
   const clusters = Array.from(

@@ -10,6 +10,7 @@ import {
   type CheckedBackup,
   ENCRYPTED_SUFFIX,
   type Encryption,
+  type LaterOptions,
   pathInStore,
   readBackupTrailer,
   type RestorableBackup,
@@ -292,6 +293,21 @@ export async function saveBackupTo<T>(
 export function interruptBy(signal: AbortSignal | undefined, store: BackupStore): void {
   if (signal?.aborted) store.interrupt?.();
   signal?.addEventListener("abort", () => store.interrupt?.());
+}
+
+export type Reading = Pick<LaterOptions, "store" | "unpack" | "hash" | "pause">;
+
+export type StoreAccess = Pick<BackupReadOptions, "identities" | "signal"> & {
+  readonly store: BackupStore;
+};
+
+export function readingIn<T>(
+  app: BackupApp,
+  { store, identities = [], signal }: StoreAccess,
+  read: (reading: Reading) => Promise<T>,
+): Promise<T> {
+  const unpack: Reading["unpack"] = (source) => unpackBackup(source, { ...app, identities });
+  return withCounter(app, signal, (options) => read({ ...options, store, unpack }));
 }
 
 /** Runs `read` with a progress line for the bytes read, and stops it when `signal` aborts. */

@@ -2,17 +2,26 @@
 
 import { Command } from "@commander-js/extra-typings";
 import {
-  type BackupStore,
+  BACKUP_SUFFIX,
+  type BackupFault,
   checkBackup,
   type CheckedBackup,
   checkEncryptedFile,
   ENCRYPTED_SUFFIX,
+  listFiles,
   sourceInStore,
   splitLocation,
   type Verification,
   withoutDamageAdvice,
 } from "../../../storage/backup/mod.ts";
-import { bytesText, CommandError, printableText } from "../../../base/mod.ts";
+import {
+  bytesText,
+  CommandError,
+  ok,
+  orThrow,
+  printableText,
+  type Result,
+} from "../../../base/mod.ts";
 import { timeText } from "../../../model/mod.ts";
 import {
   backupDisplayName,
@@ -20,11 +29,12 @@ import {
   type BackupReadOptions,
   checkBackupFrom,
   findPlace,
-  isMarkedAsBackup,
-  listOwnNames,
+  mayBeBackup,
   noBackups,
+  ownNamesAmong,
   readIdentities,
   readingIn,
+  type StoreAccess,
   type StoreListing,
   verifyFiles,
   warnOfLaterBackup,
@@ -66,7 +76,7 @@ export function verifyCommand(context: BackupContext) {
         const identities = await readIdentities(context, flags.ageIdentity);
         const stored = { argument, identities, signal };
         const place = await findPlace(context, { ...flags, argument, signal });
-        if (place !== undefined) return await verifyPlace(context, place, stored);
+        if (place !== undefined) return await verifyPlace(context, place, { ...flags, ...stored });
         const name = printableText(backupDisplayName(argument));
         if (identities.length === 0 && argument.endsWith(ENCRYPTED_SUFFIX)) {
           await compareWithChecksum(context, stored);
@@ -104,7 +114,7 @@ async function compareWithChecksum(
 async function verifyPlace(
   context: BackupContext,
   { store, clusters }: StoreListing,
-  stored: BackupReadOptions,
+  stored: BackupReadOptions & { readonly clusterId?: string },
 ): Promise<void> {
   const faults: string[] = [];
   for (const files of clusters) {
@@ -126,9 +136,24 @@ async function verifyPlace(
     warnOfLaterBackup(context, files);
     faults.push(...found.faults);
   }
-  const own = await verifyOwnNames(context, store, stored);
-  faults.push(...own.faults);
-  if (clusters.length + own.soundCount + faults.length === 0) throw noBackups(store);
+  // Only the names that Keva gives tell the cluster of a damaged file.
+  const isChosen = stored.clusterId !== undefined && clusters.length > 0;
+  const own = isChosen ? [] : ownNamesAmong(context, store, orThrow(await listFiles(store)));
+  let [isAnySound, isAnyUnchecked] = [clusters.length > 0, false];
+  for (const file of own) {
+    const checked = await checkOwnName(context, file, { ...stored, store });
+    isAnySound ||= checked.ok;
+    if (checked.ok) context.stdout.write(`${printableText(file)} ${checked.value}\n`);
+    else if (!mayBeBackup(file, checked.error)) continue;
+    else if (checked.error.isDamaged) faults.push(withoutDamageAdvice(checked.error));
+    else {
+      isAnyUnchecked = true;
+      context.stdout.write(`Not checked: ${checked.error.reason}\n`);
+    }
+  }
+  if (faults.length === 0 && !isAnySound) {
+    throw isAnyUnchecked ? new CommandError("no file could be checked") : noBackups(store);
+  }
   if (faults.length === 0) return;
   const more = faults.length > FAULTS_SHOWN_MAX
     ? [`and ${faults.length - FAULTS_SHOWN_MAX} more`]
@@ -136,28 +161,23 @@ async function verifyPlace(
   throw new CommandError([...faults.slice(0, FAULTS_SHOWN_MAX), ...more].join("\n"));
 }
 
-async function verifyOwnNames(
+/** Returns what to print after the name of the file. */
+function checkOwnName(
   context: BackupContext,
-  store: BackupStore,
-  stored: BackupReadOptions,
-): Promise<{ soundCount: number; faults: string[] }> {
-  const result = { soundCount: 0, faults: [] as string[] };
-  for (const file of await listOwnNames(context, store)) {
-    const checked = await readingIn(
-      context,
-      { ...stored, store },
-      (reading) => checkBackup(reading.unpack(sourceInStore(store, file)), reading),
-    );
-    if (checked.ok) {
-      result.soundCount++;
-      context.stdout.write(`${printableText(file)} can be restored: ${contentOf(checked.value)}\n`);
-    } else if (isMarkedAsBackup(file)) {
-      const reason = withoutDamageAdvice(checked.error);
-      if (checked.error.isDamaged) result.faults.push(reason);
-      else context.stdout.write(`Not checked: ${reason}\n`);
+  file: string,
+  access: StoreAccess,
+): Promise<Result<string, BackupFault>> {
+  return readingIn(context, access, async (reading) => {
+    const { store, unpack } = reading;
+    const checked = await checkBackup(unpack(sourceInStore(store, file)), reading);
+    if (checked.ok) return ok(`can be restored: ${contentOf(checked.value)}`);
+    if (!checked.error.isOtherKey || !file.endsWith(BACKUP_SUFFIX + ENCRYPTED_SUFFIX)) {
+      return checked;
     }
-  }
-  return result;
+    const compared = await checkEncryptedFile(store, file, { ...reading, age: context.age });
+    if (compared.ok) return ok("matches its checksum file.");
+    return compared.error.isDamaged ? compared : checked;
+  });
 }
 
 function resultLines(context: Context, { chains, archived, isByChecksum }: Verification): string[] {

@@ -156,6 +156,13 @@ async function restore(
   const app = backupContextOf(context);
   const { size, revision, moment } = await restoreConfiguredNode(app, config, request);
   const items = itemCountText(size);
+  if (config.backup?.to === undefined) {
+    warn(
+      context,
+      "settings are not restored, so the new cluster makes no backups; if the old one did, add " +
+        "[backup] to the keva.toml of every node",
+    );
+  }
   const source = moment ? momentText(app, moment) : "the backup";
   return `It has the ${items} of ${source}, and its revisions continue after ${revision}.`;
 }
@@ -176,7 +183,7 @@ function joinText(context: Context, invitation: string, { directory, serve }: Se
 
 function printInvitations(
   context: Context,
-  { join, login, hasTokens }: FirstInvitations,
+  { join, login, areTokensLockedOut }: FirstInvitations,
   setup: Setup,
 ): void {
   const { ports: { clock }, stdout } = context;
@@ -192,7 +199,7 @@ function printInvitations(
     login === undefined
       ? '\n"keva token invite" invites further users.\n\n'
       : `\nRun this once where you work, ${within(login)}. It makes you the administrator` +
-        `${hasTokens ? LOCKED_OUT : ""}:\n\n  keva login ${login.text}\n\n`,
+        `${areTokensLockedOut ? LOCKED_OUT : ""}:\n\n  keva login ${login.text}\n\n`,
   );
 }
 

@@ -82,8 +82,8 @@ export type RunningFirstNode = NodeClient & {
 export type FirstInvitations = {
   readonly join: PrintedInvitation & { readonly count: number } | undefined;
   readonly login: PrintedInvitation | undefined;
-  /** Whether the cluster has tokens already, as from a backup. */
-  readonly hasTokens: boolean;
+  /** Whether the cluster has tokens, as from a backup, but no rule for them. */
+  readonly areTokensLockedOut: boolean;
 };
 
 export async function firstInvitations(
@@ -118,7 +118,9 @@ async function inviteAndRemember(
     isJoiningOver: saved.isJoiningOver || (saved.join !== undefined && join === undefined),
     isHandedOver: login === undefined,
   });
-  return { join, login, hasTokens: tokens.length > 0 };
+  const areTokensLockedOut = login !== undefined && tokens.length > 0 &&
+    (await rulesOf(node)).rules.every((rule) => ADMIN_RULES.includes(rule));
+  return { join, login, areTokensLockedOut };
 }
 
 /** Returns the invitation for `keva join`: the open one, or a new one if no node has joined. */

@@ -26,7 +26,8 @@ export function checkRevisionsUnused(
   const name = latest.full.at(-1)?.file === latest.cluster
     ? `of a restored cluster, such as ${printableText(latest.cluster)}`
     : `of the restored cluster ${printableText(latest.cluster)} (${latest.id})`;
-  return isPassed ? undefined : `the backup location also has backups ${name}, whose ` +
-    "revisions must not be used again; restore those to keep its writes, or to go on without " +
-    `them, give --after-revision ${highest}`;
+  if (isPassed) return undefined;
+  return `the backup location also has backups ${name}, whose revisions must not be used again; ` +
+    "if that has taken over, restore its backups, and if it was a test or its writes are not " +
+    `wanted, give --after-revision ${highest}`;
 }

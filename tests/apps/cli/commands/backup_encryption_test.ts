@@ -40,6 +40,14 @@ Deno.test("backup and recover encrypt like the cluster, also after a restore wit
   await old.client.put("password", "secret");
   assert.equal((await backup(old, "/old", "/a.snap")).stderr, "");
   await assertEncrypted("/a.snap");
+  disk.makeDirectory("/own");
+  await backup(old, "/old", "/own/a.snap");
+  const verify = () => keva(["backup", "verify", "/own"], { disk });
+  assert.equal((await verify()).stdout, "a.snap.age matches its checksum file.\n");
+  const start = disk.read("/own/a.snap.age", 1e7).slice(0, 500);
+  disk.remove("/own/a.snap.age");
+  writeFile(disk, "/own/a.snap.age", start);
+  assert.match((await verify()).stderr, /a.snap.age is damaged/);
   assert.match((await backup(old, "/old", "-")).stdout, ENCRYPTED);
   assert.match((await backup(old, "/old", "-", "--clear-text")).stdout, /^KEVA/);
   const authorization = `Bearer ${latin1Text(disk.read("/old/operator.token", 1e3)).trim()}`;

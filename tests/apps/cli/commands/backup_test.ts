@@ -249,28 +249,30 @@ Deno.test("a newer backup with a name of its own is not passed over in its direc
     assert.deepEqual([printed.exit, printed.stdout], [1, ""]);
     assert.match(printed.stderr, RegExp(`/b/newer.snap has revision .* by --at ${revision}\n`));
     assert.equal((await backup("print", "/b", "--at", revision)).exit, 0);
+    const compared = await on(cluster, ["diff", "app/", "--backup", "/b"], { disk });
+    assert.match(compared.stderr, /do without it by --since/);
     assert.match((await backup("verify", "/b")).stdout, /^newer.snap can be restored: 4 items/m);
     const whole = read(disk, "/b/newer.snap");
     disk.rename("/b/newer.snap", "/b/friday.bak");
     assert.match((await backup("print", "/b")).stderr, /^keva: \/b\/friday.bak has revision/);
     disk.remove("/b/friday.bak");
-    writeFile(disk, "/b/notes.txt", new TextEncoder().encode("no backup"));
+    writeFile(disk, "/b/newer.snap.md5", new TextEncoder().encode("no backup"));
     for (const length of [whole.length / 2, 30, 0]) {
       disk.remove("/b/newer.snap");
       writeFile(disk, "/b/newer.snap", whole.slice(0, length));
       const doubting = await backup("print", "/b");
       assert.equal(doubting.exit, 0);
-      assert.match(doubting.stderr, /may be newer is left out: \/b\/newer.snap /);
+      assert.match(doubting.stderr, /may be a newer backup is left out: \/b\/newer.snap /);
       const verified = await backup("verify", "/b");
       assert.equal(verified.exit, 1);
       assert.match(verified.stderr, /^keva: \/b\/newer.snap [^\n]*\n$/);
     }
     disk.remove("/b/newer.snap");
-    writeFile(disk, "/b/newer.snap.zst", Uint8Array.fromHex("28b52ffd00"));
+    writeFile(disk, "/b/newer.zst", Uint8Array.fromHex("28b52ffd00"));
     assert.match((await backup("print", "/b")).stderr, /left out: \S+zst is compressed with zstd/);
     const verified = await backup("verify", "/b");
     assert.deepEqual([verified.exit, verified.stderr], [0, ""]);
-    assert.match(verified.stdout, /^Not checked: \/b\/newer.snap.zst is compressed/m);
+    assert.match(verified.stdout, /^Not checked: \/b\/newer.zst is compressed/m);
   }));
 
 Deno.test("a directory with only names of the user's choice is verified, and lists its backups", () =>
@@ -403,6 +405,10 @@ Deno.test("backups are written to a store, verified there, and restored from the
       overrides,
     });
     assert.match(verified.stdout, /can be restored: 3 items/);
+    await on(cluster, ["backup", "s3://backups/own/a.snap"], { disk, overrides });
+    const own = await on(cluster, ["backup", "verify", "s3://backups/own"], { disk, overrides });
+    assert.match(own.stdout, /^a.snap can be restored/);
+    objects.buckets.get("backups")?.delete("own/a.snap");
     const exported = await on(cluster, ["export"]);
     const printed = await on(cluster, ["backup", "print", `s3://backups/${key}`], {
       disk,

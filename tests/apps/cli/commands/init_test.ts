@@ -365,6 +365,7 @@ Deno.test("init --from and a join restore items, tokens, policy and authority", 
   await Promise.all([old.stop(), oldSecond.stop()]);
   const founder = await init(site, machine(1, { disk }), "--from", "/shop.snap");
   assert.match(founder.text, /It has the 1 item of the backup/);
+  assert.match(founder.text, /the new cluster makes no backups/);
   assert.match(founder.text, /revoked after .* are valid again/);
   assert.doesNotMatch(founder.text, LOGIN);
   const joined = site.start(machine(2), "join", await founder.line(JOIN));

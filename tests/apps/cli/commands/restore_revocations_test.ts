@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
 import { parseRule, ruleText, UPGRADE_RULE } from "../../../../src/model/access/mod.ts";
 import { type Age, checkBackup, RECIPIENTS } from "../../../../src/storage/backup/mod.ts";
-import { type Disk, Secret } from "../../../../src/base/mod.ts";
+import { type Disk, DiskError, Secret } from "../../../../src/base/mod.ts";
 import {
   type Check,
   type Mutation,
@@ -145,7 +145,7 @@ Deno.test("a named file keeps the revocations of the later backups beside it, wh
   Object.assign(disk, { resolve });
   assert.deepEqual((await restore(disk, "own/monday.snap")).tokens, ["kept"], "through a link");
   Object.assign(disk, { resolve: undefined });
-  writeFile(disk, "own/tuesday.snap", disk.read(second, 1e7));
+  writeFile(disk, "own/tuesday.gz", gzipSync(disk.read(second, 1e7)));
   disk.makeDirectory("archive");
   Object.assign(disk, { resolve: () => ({ path: "archive/monday.snap", kind: "file" }) });
   assert.deepEqual((await restore(disk, "own/monday.snap")).tokens, ["kept"]);
@@ -188,6 +188,21 @@ Deno.test("a restore is refused if it lacks the key of the later backups", async
     stderr,
     /must stay revoked, but .* is encrypted; .*--age-identity\n.*--revive-revoked/,
   );
+});
+
+Deno.test("a restore is refused if it may not read a backup beside the named one", async () => {
+  const { disk, change } = await started({ isContinuous: false });
+  disk.makeDirectory("own");
+  disk.rename(lastIn(disk, BACKUPS), "own/monday.snap");
+  await change([token("later")]);
+  disk.rename(lastIn(disk, BACKUPS), "own/tuesday.snap");
+  const open = disk.open.bind(disk);
+  disk.open = (path, mode) => {
+    if (path.includes("tuesday")) throw new DiskError("io", path, "open", "permission denied");
+    return open(path, mode);
+  };
+  const args = ["restore", "own/monday.snap", "-c", "keva.toml", "-i", "host1", "-w", "data"];
+  assert.match((await keva(args, { disk })).stderr, /must stay revoked, but cannot read own\/tues/);
 });
 
 Deno.test("a restore is refused if it lacks the key of a file with a name of its own", async () => {
@@ -292,7 +307,7 @@ Deno.test("what a restored cluster has revoked stays revoked in a second restore
   const again = await keva(["restore", file, "-c", "keva.toml", "-i", "host1", "-w", "d"], {
     disk,
   });
-  assert.match(again.stderr, /restore those to keep its writes, .* --after-revision 1\d{12}\n/);
+  assert.match(again.stderr, /if that has taken over, .* --after-revision 1\d{12}\n/);
 
   disk.makeDirectory("own");
   writeFile(disk, "own/before.snap", disk.read(file, 1e7));
@@ -376,4 +391,5 @@ Deno.test("init --from keeps the rule of an upgrade, so that no application is l
   await founder.line(/keva login |further users/);
   const verdict = await founder.client.testPolicy({ name: "app", action: "write", key: "k" });
   assert.equal(verdict.by?.rule, ruleText(UPGRADE_RULE));
+  assert.doesNotMatch(founder.text, /had no policy/);
 });
