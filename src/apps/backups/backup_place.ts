@@ -28,7 +28,7 @@ import {
 import { type BackupLocation, type Moment, timeText } from "../../model/mod.ts";
 import { readIdentities } from "./age_keys.ts";
 import { checkNoNewerFile } from "./later_backups.ts";
-import { ownNamesAmong, readOwnNames } from "./own_names.ts";
+import { readOwnNamesOfPlace } from "./own_names.ts";
 import {
   backupLocation,
   type BackupReadOptions,
@@ -113,10 +113,7 @@ function isDirectoryAt({ ports: { disk } }: BackupApp, path: string): boolean {
 /** The refusal of a place in which Keva has named no file. It lists what the user can name instead. */
 async function noNamedBackups(app: BackupApp, reading: Reading): Promise<CommandError> {
   const { store } = reading;
-  const { clusters, failed } = await readOwnNames(
-    ownNamesAmong(app, store, orThrow(await listFiles(store))),
-    reading,
-  );
+  const { clusters, failed } = await readOwnNamesOfPlace(app, reading);
   const pathOf = (file: string) => printableText(pathInStore(store, file));
   const lines = [
     ...clusters.flatMap(({ full }) => full).sort((a, b) => b.revision - a.revision)
@@ -258,7 +255,8 @@ export async function withBackup<T>(
       const backup = encodeImageAsBackup(app, { head, image, values: scratch.values });
       return { ...backup, content: { head, records } };
     };
-    const moment = { revision: head.ref.position.index, timeMs, clusterId: files.id, open };
+    const [revision, isNewest] = [head.ref.position.index, target === undefined];
+    const moment = { revision, timeMs, clusterId: files.id, isNewest, open };
     return await use({ ...stored, moment });
   });
 }

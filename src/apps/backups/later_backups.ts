@@ -1,6 +1,7 @@
 /** Reads what the location of a backup knows about the time after it. */
 
 import {
+  BACKUP_SUFFIX,
   type BackupStore,
   checkBackup,
   type CheckedBackup,
@@ -14,13 +15,11 @@ import {
   RecordSet,
   sourceInStore,
   splitLocation,
-  withoutDamageAdvice,
 } from "../../storage/backup/mod.ts";
 import {
   bytesEqual,
   CommandError,
   ignoreDiskError,
-  orThrow,
   printableText,
   type Result,
 } from "../../base/mod.ts";
@@ -34,7 +33,13 @@ import {
 } from "../../consensus/members/mod.ts";
 import { AUTHORITY } from "../../api/service/mod.ts";
 import { restoresBefore } from "../../server/setup/mod.ts";
-import { hasBackupEnding, type OwnNames, ownNamesAmong, readOwnNames } from "./own_names.ts";
+import {
+  hasBackupEnding,
+  type OwnNames,
+  readOwnNames,
+  readOwnNamesOfPlace,
+  warnOfUnread,
+} from "./own_names.ts";
 import { keepRecipients, keepRevocations, type LaterState } from "./revocations.ts";
 import {
   backupLocation,
@@ -46,8 +51,7 @@ import {
 } from "./stored_backup.ts";
 import type { BackupApp } from "./backup_app.ts";
 
-const DOUBTS_SHOWN_MAX = 3;
-const NO_OWN_NAMES: OwnNames = { clusters: [], failed: [] };
+const NO_OWN_NAMES: OwnNames = { clusters: [], failed: [], skippedCount: 0 };
 
 type Content = Pick<CheckedBackup, "head" | "records">;
 
@@ -97,7 +101,16 @@ export async function revocationsAfter(
     const { clusters: found, failed } = origin === undefined ? NO_OWN_NAMES : ownNames;
     // An unreadable file may be a later backup of this cluster.
     const unread = failed.find(({ file, isDamaged }) => hasBackupEnding(file) && !isDamaged);
-    if (unread !== undefined) throw unknownRevocations(unread.reason);
+    if (unread !== undefined) {
+      const remedy = "if that file is older or of another cluster, move it elsewhere";
+      throw unknownRevocations(`${unread.reason}\n${remedy}`);
+    }
+    // A named file may lie among all kinds of archives. For the newest state of a location,
+    // `checkNoNewerFile` has warned already.
+    const likely = failed.filter(({ file, isOtherKey }) =>
+      isOtherKey || file.includes(BACKUP_SUFFIX)
+    );
+    if (!request.moment?.isNewest) warnOfUnread(app, likely);
     const files = [
       ...clusters.filter((one) => (id ?? origin)?.startsWith(one.id)),
       ...found.filter((one) => one.id === content.head.cluster.toHex()),
@@ -135,17 +148,16 @@ export async function checkNoNewerFile(
   { atName, id, isChosen, ...reading }: Reading & { atName: string; id: string; isChosen: boolean },
 ): Promise<void> {
   const { store, unpack } = reading;
-  const names = ownNamesAmong(app, store, orThrow(await listFiles(store)));
-  const { clusters, failed } = await readOwnNames(names, reading);
+  const { clusters, failed } = await readOwnNamesOfPlace(app, reading);
   // These files may be of another cluster, so they must not stop a restore.
-  const doubts = failed.map(withoutDamageAdvice);
+  const doubts = [...failed];
   const start = revisionOf(content);
   const later = clusters.flatMap(({ full }) => full).filter(({ revision }) => revision > start)
     .sort((a, b) => b.revision - a.revision);
   const newestOf = async (files: typeof later, isWanted: (backup: Content) => boolean) => {
     for (const { file, revision } of files) {
       const read = await checkBackup(unpack(sourceInStore(store, file)), reading);
-      if (!read.ok) doubts.push(withoutDamageAdvice(read.error));
+      if (!read.ok) doubts.push({ ...read.error, file });
       else if (isWanted(read.value)) {
         return { path: printableText(pathInStore(store, file)), revision };
       }
@@ -171,11 +183,7 @@ export async function checkNoNewerFile(
         `over, name that file, and if it was a test, give --cluster-id ${id}`,
     );
   }
-  for (const reason of doubts.slice(0, DOUBTS_SHOWN_MAX)) {
-    app.warn(`a file that may be a newer backup is left out: ${reason}`);
-  }
-  const more = doubts.length - DOUBTS_SHOWN_MAX;
-  if (more > 0) app.warn(`"keva backup verify" names ${more} more`);
+  warnOfUnread(app, doubts);
 }
 
 async function neighboursOf(
@@ -191,8 +199,9 @@ async function neighboursOf(
   const names = await listFiles(store);
   // A file with a name of its own may be all that its user is allowed to see.
   if (!names.ok && id === undefined) return undefined;
-  const others = ownNamesAmong(app, store, known(names).filter((one) => one !== name));
-  const ownNames = await readingIn(app, { ...request, store }, (how) => readOwnNames(others, how));
+  const others = known(names).filter((one) => one !== name);
+  const read = (reading: Reading) => readOwnNames(app, others, reading);
+  const ownNames = await readingIn(app, { ...request, store }, read);
   const clusters = known(await listClusters(store));
   const count = clusters.length + ownNames.clusters.length + ownNames.failed.length;
   return count === 0 ? undefined : { store, clusters, ownNames, id };

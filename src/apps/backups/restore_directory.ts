@@ -152,8 +152,8 @@ export function restoreConfiguredNode(
       const restored = await restoreDirectory(app, backup, options);
       if (stored.moment === undefined && kept !== undefined && kept.revision > restored.from) {
         app.notice(
-          `that file has revision ${restored.from}; the backups beside it go on to revision ` +
-            `${kept.revision}, and their later writes are not restored`,
+          `that file has revision ${restored.from}, and the backups beside it go on to revision ` +
+            `${kept.revision}; to get the newest state, restore from their location`,
         );
       }
       return { ...restored, moment: stored.moment };

@@ -85,6 +85,7 @@ export type BackupReadOptions = {
     readonly revision: number;
     readonly timeMs: number;
     readonly clusterId: string;
+    readonly isNewest: boolean;
     open(): RestorableBackup;
   };
 };

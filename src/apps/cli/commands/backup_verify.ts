@@ -8,20 +8,12 @@ import {
   type CheckedBackup,
   checkEncryptedFile,
   ENCRYPTED_SUFFIX,
-  listFiles,
   sourceInStore,
   splitLocation,
   type Verification,
   withoutDamageAdvice,
 } from "../../../storage/backup/mod.ts";
-import {
-  bytesText,
-  CommandError,
-  ok,
-  orThrow,
-  printableText,
-  type Result,
-} from "../../../base/mod.ts";
+import { bytesText, CommandError, ok, printableText, type Result } from "../../../base/mod.ts";
 import { timeText } from "../../../model/mod.ts";
 import {
   backupDisplayName,
@@ -29,11 +21,10 @@ import {
   type BackupReadOptions,
   checkBackupFrom,
   findPlace,
-  mayBeBackup,
   noBackups,
-  ownNamesAmong,
   readIdentities,
   readingIn,
+  readOwnNamesOfPlace,
   type StoreAccess,
   type StoreListing,
   verifyFiles,
@@ -137,14 +128,12 @@ async function verifyPlace(
     faults.push(...found.faults);
   }
   // Only the names that Keva gives tell the cluster of a damaged file.
-  const isChosen = stored.clusterId !== undefined && clusters.length > 0;
-  const own = isChosen ? [] : ownNamesAmong(context, store, orThrow(await listFiles(store)));
+  const own = stored.clusterId === undefined ? await ownNamesIn(context, { ...stored, store }) : [];
   let [isAnySound, isAnyUnchecked] = [clusters.length > 0, false];
   for (const file of own) {
     const checked = await checkOwnName(context, file, { ...stored, store });
     isAnySound ||= checked.ok;
     if (checked.ok) context.stdout.write(`${printableText(file)} ${checked.value}\n`);
-    else if (!mayBeBackup(file, checked.error)) continue;
     else if (checked.error.isDamaged) faults.push(withoutDamageAdvice(checked.error));
     else {
       isAnyUnchecked = true;
@@ -152,13 +141,24 @@ async function verifyPlace(
     }
   }
   if (faults.length === 0 && !isAnySound) {
-    throw isAnyUnchecked ? new CommandError("no file could be checked") : noBackups(store);
+    if (isAnyUnchecked) throw new CommandError("no file could be checked");
+    if (stored.clusterId === undefined) throw noBackups(store);
+    throw new CommandError("no name of a file there has that cluster's ID; leave out --cluster-id");
   }
   if (faults.length === 0) return;
   const more = faults.length > FAULTS_SHOWN_MAX
     ? [`and ${faults.length - FAULTS_SHOWN_MAX} more`]
     : [];
   throw new CommandError([...faults.slice(0, FAULTS_SHOWN_MAX), ...more].join("\n"));
+}
+
+async function ownNamesIn(context: BackupContext, access: StoreAccess): Promise<string[]> {
+  const { clusters, failed } = await readingIn(
+    context,
+    access,
+    (reading) => readOwnNamesOfPlace(context, reading),
+  );
+  return [...clusters.flatMap(({ full }) => full), ...failed].map(({ file }) => file).sort();
 }
 
 /** Returns what to print after the name of the file. */

@@ -61,8 +61,6 @@ export type BackupFault = {
   readonly isDamaged: boolean;
   /** Names what could not be removed after the failure. `reason` ends with this text. */
   readonly left?: string;
-  /** The file does not begin like a backup. */
-  readonly isForeign?: true;
   readonly isStoreFull?: true;
   readonly isOtherKey?: true;
   readonly isArchived?: true;
@@ -207,7 +205,7 @@ export function toBackupFault(
   const { code, reason, offset } = error;
   switch (code) {
     case "foreign":
-      return { reason: `${name} cannot be used: ${reason}`, isDamaged: true, isForeign: true };
+      return { reason: `${name} cannot be used: ${reason}`, isDamaged: true };
     case "version": {
       const text = `${name} was written by a newer version of Keva; use that version`;
       return { reason: text, isDamaged: false };

@@ -253,10 +253,13 @@ Deno.test("a newer backup with a name of its own is not passed over in its direc
     assert.match(compared.stderr, /do without it by --since/);
     assert.match((await backup("verify", "/b")).stdout, /^newer.snap can be restored: 4 items/m);
     const whole = read(disk, "/b/newer.snap");
-    disk.rename("/b/newer.snap", "/b/friday.bak");
-    assert.match((await backup("print", "/b")).stderr, /^keva: \/b\/friday.bak has revision/);
-    disk.remove("/b/friday.bak");
-    writeFile(disk, "/b/newer.snap.md5", new TextEncoder().encode("no backup"));
+    disk.rename("/b/newer.snap", "/b/friday.changes.bak");
+    assert.match(
+      (await backup("print", "/b")).stderr,
+      /^keva: \/b\/friday.changes.bak has revision/,
+    );
+    disk.remove("/b/friday.changes.bak");
+    writeFile(disk, "/b/newer.snap.env", new TextEncoder().encode("KEVA_TOKEN=x"));
     for (const length of [whole.length / 2, 30, 0]) {
       disk.remove("/b/newer.snap");
       writeFile(disk, "/b/newer.snap", whole.slice(0, length));
@@ -288,8 +291,11 @@ Deno.test("a directory with only names of the user's choice is verified, and lis
     await backup("/b/a.snap");
     const verified = await backup("verify", "/b");
     assert.deepEqual([verified.exit, verified.stdout.match(/can be restored/g)?.length], [0, 2]);
+    assert.equal((await backup("verify", "/b", "--cluster-id", "deadbeef")).exit, 1);
+    for (let at = 0; at < 100; at++) writeFile(disk, `/b/${at}.gz`, "");
     const printed = await backup("print", "/b");
     assert.equal(printed.exit, 1);
+    assert.match(printed.stderr, /has 101 files without the ending .snap, too many to read/);
     assert.match(
       printed.stderr,
       /name one file:\n.* \/b\/a.snap has revision \d+\n.* \/b\/z.snap /,

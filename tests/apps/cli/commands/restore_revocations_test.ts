@@ -157,6 +157,8 @@ Deno.test("the restore of a named file says if there are later writes beside it"
   await change([token("later")]);
   assert.match((await restore(disk, older)).stderr, /the backups beside it go on to revision \d+/);
   assert.doesNotMatch((await restore(disk, lastIn(disk, BACKUPS))).stderr, /beside it/);
+  writeFile(disk, `${BACKUPS}/later.snap.zst`, Uint8Array.fromHex("28b52ffd00"));
+  assert.match((await restore(disk, older)).stderr, /left out: \S+later.snap.zst is compressed/);
 });
 
 Deno.test("a revocation counts after a damaged or missing change file", async () => {
@@ -202,7 +204,10 @@ Deno.test("a restore is refused if it may not read a backup beside the named one
     return open(path, mode);
   };
   const args = ["restore", "own/monday.snap", "-c", "keva.toml", "-i", "host1", "-w", "data"];
-  assert.match((await keva(args, { disk })).stderr, /must stay revoked, but cannot read own\/tues/);
+  assert.match(
+    (await keva(args, { disk })).stderr,
+    /must stay revoked, but cannot read own\/tues.*\n.*move it elsewhere/,
+  );
 });
 
 Deno.test("a restore is refused if it lacks the key of a file with a name of its own", async () => {
