@@ -6,6 +6,7 @@ import {
   checkBackup,
   type CheckedBackup,
   type ClusterFiles,
+  type LaterOptions,
   listClusters,
   listFiles,
   newestRecords,
@@ -105,21 +106,25 @@ export async function revocationsAfter(
       const remedy = "if that file is older or of another cluster, move it elsewhere";
       throw unknownRevocations(`${unread.reason}\n${remedy}`);
     }
-    // A named file may lie among all kinds of archives. For the newest state of a location,
-    // `checkNoNewerFile` has warned already.
-    const likely = failed.filter(({ file, isOtherKey }) =>
+    // A named file may lie among all kinds of archives.
+    const doubts = failed.filter(({ file, isOtherKey }) =>
       isOtherKey || file.includes(BACKUP_SUFFIX)
     );
-    if (!request.moment?.isNewest) warnOfUnread(app, likely);
     const files = [
       ...clusters.filter((one) => (id ?? origin)?.startsWith(one.id)),
       ...found.filter((one) => one.id === content.head.cluster.toHex()),
     ];
     const all = { clusters: [...clusters, ...found], id, restoresMax: request.restoresMax };
     await readingIn(app, { ...request, store }, async (reading) => {
-      own = await ownNewest(own, { files, origin }, reading);
+      own = await ownNewest(
+        own,
+        { files, origin },
+        { ...reading, onDamaged: (one) => doubts.push(one) },
+      );
       heirs.push(...await successors(content, all, reading));
     });
+    // For the newest state of a location, `checkNoNewerFile` has warned already.
+    if (!request.moment?.isNewest) warnOfUnread(app, doubts);
   }
   const states = [{ records: own.records, forkedAt: Infinity }, ...heirs];
   const before = new RecordSet(content.records);
@@ -227,7 +232,7 @@ async function ownNewest(
     readonly files: readonly ClusterFiles[];
     readonly origin: string | undefined;
   },
-  reading: Reading,
+  reading: Reading & Pick<LaterOptions, "onDamaged">,
 ): Promise<RecordsAt> {
   const newest = await newestRecords(start, {
     ...reading,

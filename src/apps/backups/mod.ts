@@ -23,7 +23,7 @@ export { EtcdCompactedError, EtcdReader } from "./etcd_data.ts";
 export { readEtcdUsers } from "./etcd_users.ts";
 export { EtcdWriter, PARTLY_WRITTEN } from "./etcd_writer.ts";
 export { newerBackups } from "./newer_backups.ts";
-export { readOwnNamesOfPlace } from "./own_names.ts";
+export { hasBackupEnding, readOwnNamesOfPlace } from "./own_names.ts";
 export {
   restoreConfiguredNode,
   restoreDirectory,

@@ -153,7 +153,7 @@ export function restoreConfiguredNode(
       if (stored.moment === undefined && kept !== undefined && kept.revision > restored.from) {
         app.notice(
           `that file has revision ${restored.from}, and the backups beside it go on to revision ` +
-            `${kept.revision}; to get the newest state, restore from their location`,
+            `${kept.revision}; "keva backup verify" of their location lists them`,
         );
       }
       return { ...restored, moment: stored.moment };

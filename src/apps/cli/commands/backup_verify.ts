@@ -21,6 +21,7 @@ import {
   type BackupReadOptions,
   checkBackupFrom,
   findPlace,
+  hasBackupEnding,
   noBackups,
   readIdentities,
   readingIn,
@@ -134,7 +135,7 @@ async function verifyPlace(
     const checked = await checkOwnName(context, file, { ...stored, store });
     isAnySound ||= checked.ok;
     if (checked.ok) context.stdout.write(`${printableText(file)} ${checked.value}\n`);
-    else if (checked.error.isDamaged) faults.push(withoutDamageAdvice(checked.error));
+    else if (isFault(file, checked.error)) faults.push(withoutDamageAdvice(checked.error));
     else {
       isAnyUnchecked = true;
       context.stdout.write(`Not checked: ${checked.error.reason}\n`);
@@ -159,6 +160,11 @@ async function ownNamesIn(context: BackupContext, access: StoreAccess): Promise<
     (reading) => readOwnNamesOfPlace(context, reading),
   );
   return [...clusters.flatMap(({ full }) => full), ...failed].map(({ file }) => file).sort();
+}
+
+/** A backup that may not be read would stop a restore, and no flag helps with it. */
+function isFault(file: string, { isDamaged, isOtherKey, isArchived }: BackupFault): boolean {
+  return isDamaged || (hasBackupEnding(file) && !isOtherKey && !isArchived);
 }
 
 /** Returns what to print after the name of the file. */

@@ -77,6 +77,8 @@ export type LaterOptions = LoadOptions & {
   readonly changes: readonly ChangeFile[];
   /** Whether a full backup is of the wanted cluster, which its name does not always tell. */
   readonly isWanted: (backup: CheckedBackup) => boolean;
+  /** Called for each damaged full backup that is passed over. */
+  readonly onDamaged?: (fault: BackupFault & { readonly file: string }) => void;
 };
 
 /**
@@ -93,6 +95,7 @@ export async function newestRecords(
     const source = unpack(sourceInStore(store, file));
     const read = await checkBackup(source, options);
     if (!read.ok && !read.error.isDamaged) return read;
+    if (!read.ok) options.onDamaged?.({ ...read.error, file });
     if (!read.ok || !isWanted(read.value)) continue;
     const { records, head } = read.value;
     return await withChanges({ records, revision: head.ref.position.index }, options);

@@ -157,6 +157,11 @@ Deno.test("the restore of a named file says if there are later writes beside it"
   await change([token("later")]);
   assert.match((await restore(disk, older)).stderr, /the backups beside it go on to revision \d+/);
   assert.doesNotMatch((await restore(disk, lastIn(disk, BACKUPS))).stderr, /beside it/);
+  const newest = lastIn(disk, BACKUPS);
+  const cut = disk.read(newest, 1e7).slice(0, -40);
+  disk.remove(newest);
+  writeFile(disk, `${BACKUPS}/later.snap`, cut);
+  assert.match((await restore(disk, older)).stderr, /left out: \S+later.snap is damaged/);
   writeFile(disk, `${BACKUPS}/later.snap.zst`, Uint8Array.fromHex("28b52ffd00"));
   assert.match((await restore(disk, older)).stderr, /left out: \S+later.snap.zst is compressed/);
 });
@@ -208,6 +213,7 @@ Deno.test("a restore is refused if it may not read a backup beside the named one
     (await keva(args, { disk })).stderr,
     /must stay revoked, but cannot read own\/tues.*\n.*move it elsewhere/,
   );
+  assert.equal((await keva(["backup", "verify", "own"], { disk })).exit, 1);
 });
 
 Deno.test("a restore is refused if it lacks the key of a file with a name of its own", async () => {
