@@ -16,6 +16,8 @@ export class BackupStoreFaults {
   readonly #options: Options;
   readonly #repeater: Repeater;
   #mend: (() => void) | undefined;
+  /** Nodes that had to keep running when their store came back, and so do not have it yet. */
+  readonly #stillUnmounted = new Set<string>();
 
   constructor(options: Options) {
     this.#options = options;
@@ -34,6 +36,14 @@ export class BackupStoreFaults {
   finish(): void {
     this.#repeater.finish();
     this.#heal();
+  }
+
+  /** Restarts the nodes that still lack their store. Returns whether there were any. */
+  remount(): boolean {
+    const { cluster, nemesis } = this.#options;
+    const ids = cluster.running.filter((id) => this.#stillUnmounted.delete(id));
+    for (const id of ids) nemesis.replaceProcess(id);
+    return ids.length > 0;
   }
 
   #heal(): void {
@@ -81,6 +91,7 @@ export class BackupStoreFaults {
     nemesis.replaceProcess(id);
     return () => {
       cluster.unmounted.delete(id);
+      if (nemesis.spared.has(id)) this.#stillUnmounted.add(id);
       nemesis.replaceProcess(id);
     };
   }

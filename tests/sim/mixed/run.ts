@@ -154,6 +154,7 @@ async function checkClients(world: World): Promise<void> {
 async function checkScheduledBackups(world: World): Promise<void> {
   const { cluster, swarm, restorable, store } = world;
   if (swarm.backupEveryMs === 0) return;
+  if (world.storeFaults.remount()) await world.healthy("with the backup store");
   const { applied } = anyNode(world);
   const isFrequent = swarm.backupEveryMs < BACKUP_MS;
   const limitMs = BACKUP_MS + (isFrequent ? 0 : swarm.safetyMs);
