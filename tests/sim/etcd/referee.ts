@@ -43,6 +43,8 @@ export class Referee {
   /** By the bytes of their commands. */
   readonly #entries = new Map<string, Applied[]>();
   #active = true;
+  /** How far the times in commands are ahead of the cluster's, since that was corrected. */
+  #setBackMs = 0;
 
   constructor(options: RefereeOptions) {
     this.#options = options;
@@ -87,18 +89,33 @@ export class Referee {
   #compare(state: KvState, payload: Uint8Array, outcome: Outcome): void {
     const { model } = this;
     const command = valueOf(decodeCommand(payload));
+    const timeMs = (command.timeMs ?? 0) - this.#setBackMs;
     const raises = outcome.kind === "writeApplied" &&
       formatLevelSetByCommand(payload) > model.level;
     if (ERASURE.revision(state) === state.applied) model.compacted = state.applied;
-    if (!raises && !concernsModel(command)) return void model.apply(null, command.timeMs);
+    if (!raises && !concernsModel(command)) {
+      model.apply(null, timeMs);
+      return this.#followCorrection(state);
+    }
     const leases = [...model.leases.keys()];
-    const expected = model.apply(command, command.timeMs);
+    const expected = model.apply(command, timeMs);
     assert.deepEqual(expectedOf(outcome), expected, `entry ${model.applied} has a wrong outcome`);
     assertSame(state, model, RANGE);
     const [text, entry] = [textOf(payload), { revision: model.applied, expected }];
     this.#entries.set(text, [...this.#entries.get(text) ?? [], entry]);
     const hasExpired = "action" in command && command.action.kind === "expireLeases";
     for (const id of leases) if (!model.leases.has(id)) this.#options.onEnded(id, hasExpired);
+  }
+
+  /** The model knows no corrections of the cluster's time, which a single node's clock can cause. */
+  #followCorrection(state: KvState): void {
+    const { model } = this;
+    if (state.timeMs === model.timeMs) return;
+    this.#setBackMs = Math.max(0, this.#setBackMs + model.timeMs - state.timeMs);
+    model.timeMs = state.timeMs;
+    for (const [id, lease] of model.leases) {
+      model.leases.set(id, { ...lease, expiresMs: state.leases.get(id)?.expiresMs ?? 0 });
+    }
   }
 }
 
