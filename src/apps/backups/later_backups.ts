@@ -106,10 +106,7 @@ export async function revocationsAfter(
       const remedy = "if that file is older or of another cluster, move it elsewhere";
       throw unknownRevocations(`${unread.reason}\n${remedy}`);
     }
-    // A named file may lie among all kinds of archives.
-    const doubts = failed.filter(({ file, isOtherKey }) =>
-      isOtherKey || file.includes(BACKUP_SUFFIX)
-    );
+    const doubts = [...failed];
     const files = [
       ...clusters.filter((one) => (id ?? origin)?.startsWith(one.id)),
       ...found.filter((one) => one.id === content.head.cluster.toHex()),
@@ -206,9 +203,14 @@ async function neighboursOf(
   if (!names.ok && id === undefined) return undefined;
   const others = known(names).filter((one) => one !== name);
   const read = (reading: Reading) => readOwnNames(app, others, reading);
-  const ownNames = await readingIn(app, { ...request, store }, read);
+  const all = await readingIn(app, { ...request, store }, read);
+  // A named file may lie among all kinds of archives.
+  const failed = all.failed.filter(({ file, isOtherKey }) =>
+    isOtherKey || file.includes(BACKUP_SUFFIX)
+  );
+  const ownNames = { ...all, failed };
   const clusters = known(await listClusters(store));
-  const count = clusters.length + ownNames.clusters.length + ownNames.failed.length;
+  const count = clusters.length + all.clusters.length + failed.length;
   return count === 0 ? undefined : { store, clusters, ownNames, id };
 }
 
