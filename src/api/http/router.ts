@@ -150,9 +150,14 @@ class NodeRequest implements RoutedRequest {
   }
 
   delay(): Promise<void> | null {
-    if (!this.#waitsForJoin()) return null;
     const { service } = this.#router.options;
-    return service.waitFor(() => service.outage?.code !== "joining", PROXY_WAIT_MS);
+    if (this.#waitsForJoin()) {
+      return service.waitFor(() => service.outage?.code !== "joining", PROXY_WAIT_MS);
+    }
+    // The client may have cancelled a write while the node was frozen. Done now, it could renew the
+    // lease of a program that has ended. Only HTTP/2 tells of a cancellation.
+    const isWrite = "route" in this.#match && this.#match.route.permission === "write";
+    return isWrite && this.request.isHttp2 ? service.afterBacklog() : null;
   }
 
   checkHead(): Response | null {

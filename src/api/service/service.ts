@@ -14,6 +14,7 @@ import {
   pollUntil,
   Pool,
   type Result,
+  sleep,
   unusedByKeys,
 } from "../../base/mod.ts";
 import { hasFeature, healthProblemOf, type StrictKind } from "../../model/mod.ts";
@@ -151,6 +152,7 @@ type AuthServices = {
  */
 const LEADER_WAIT_MS = 250;
 const LEADER_POLL_MS = 20;
+const BACKLOG_READ_MS = 200;
 const WAIT_POLL_MS = 100;
 const CUT_OFF = refusal("noLeader", "This node reaches no leader; use another one.");
 
@@ -255,6 +257,14 @@ export class Service {
   async waitFor(holds: () => boolean, timeoutMs: number): Promise<void> {
     const polling = { pollMs: WAIT_POLL_MS, deadlineAt: this.#clock.now() + timeoutMs };
     await pollUntil(this.#clock, holds, polling);
+  }
+
+  /**
+   * Null, unless the process has just been frozen. Then it resolves when the node has had time to read
+   * what has piled up in its sockets.
+   */
+  afterBacklog(): Promise<void> | null {
+    return this.#replica.hasHung ? sleep(this.#clock, BACKLOG_READ_MS) : null;
   }
 
   get #inability(): ServiceError | null {

@@ -318,3 +318,20 @@ etcdTest(
     assert.match(await etcd.statusOf("KV/Range", { ...KEY, serializable: true }) ?? "", /^14 /);
   },
 );
+
+etcdTest(
+  "a node that was frozen does not do a write whose cancellation follows it",
+  {},
+  async (etcd, { replica }) => {
+    replica.hasHung = true;
+    const [cancelled, wanted] = ["a", "b"].map((key) =>
+      etcd.open("KV/Put").send({ key: bytes(key) }).endRequest()
+    );
+    await etcd.http2.wait(10);
+    cancelled?.cancel();
+    await etcd.http2.wait(1_000);
+    assert.equal(wanted?.status, "0");
+    const { kvs } = await etcd.call("KV/Range", ALL);
+    assert.deepEqual(kvs.map(({ key }) => key), [bytes("b")]);
+  },
+);
