@@ -59,6 +59,9 @@ export const keepAlive: StreamHandler<typeof messages.LEASE_ID, typeof messages.
       const requests = await input.next();
       isFinished = !requests.ok || requests.value === null;
       if (!requests.ok || requests.value === null) return requests;
+      // A program may have ended while its renewal lay in the socket of a frozen node.
+      await service.afterBacklog();
+      if (request.isCancelled) return ok(null);
       const ids = requests.value.map(({ ID }) => ID);
       const renew = () =>
         asRequest(

@@ -335,3 +335,20 @@ etcdTest(
     assert.deepEqual(kvs.map(({ key }) => key), [bytes("b")]);
   },
 );
+
+etcdTest(
+  "a node that was frozen renews no lease for a stream that has ended meanwhile",
+  {},
+  async (etcd, { replica }) => {
+    await etcd.call("Lease/LeaseGrant", { ID: 1n, TTL: 60 });
+    const [ended, alive] = [etcd.open("Lease/LeaseKeepAlive"), etcd.open("Lease/LeaseKeepAlive")];
+    await etcd.http2.wait(10);
+    const { applied } = replica.state;
+    replica.hasHung = true;
+    for (const call of [ended, alive]) call.send({ ID: 1n });
+    await etcd.http2.wait(10);
+    ended.cancel();
+    assert.equal((await alive.take(1_000)).length, 1);
+    assert.equal(replica.state.applied, applied + 1);
+  },
+);
