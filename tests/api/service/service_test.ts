@@ -303,6 +303,7 @@ const UNCHECKED = [
     "departure",
     "outageMs",
     "waitFor",
+    "afterBacklog",
     "outages",
     "level",
     "readRanges",
