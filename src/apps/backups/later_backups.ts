@@ -204,7 +204,7 @@ async function neighboursOf(
   const others = known(names).filter((one) => one !== name);
   const read = (reading: Reading) => readOwnNames(app, others, reading);
   const all = await readingIn(app, { ...request, store }, read);
-  // A named file may lie among all kinds of archives.
+  // The directory of a named file may hold unrelated archives, which deserve no warning.
   const failed = all.failed.filter(({ file, isOtherKey }) =>
     isOtherKey || file.includes(BACKUP_SUFFIX)
   );

@@ -61,7 +61,7 @@ export function hasBackupEnding(file: string): boolean {
   return BACKUP_ENDING.test(file);
 }
 
-/** Reads the heads of those of `names` that Keva has not given. */
+/** Reads the head of each file in `names`, except those that Keva has named. */
 export async function readOwnNames(
   app: BackupApp,
   names: readonly string[],
@@ -81,7 +81,7 @@ export async function readOwnNames(
       const [id, revision] = [read.value.cluster.toHex(), read.value.ref.position.index];
       all.push({ file, cluster: file, id, revision, atMs: 0, hasChecksum: false });
     } else if (hasBackupEnding(file) || !read.error.isDamaged) {
-      // Without the ending and without a backup's head, a file is something else.
+      // Any other file also counts as damaged, so only the ending marks a damaged backup.
       failed.push({ ...read.error, file });
     }
   }

@@ -162,7 +162,7 @@ async function ownNamesIn(context: BackupContext, access: StoreAccess): Promise<
   return [...clusters.flatMap(({ full }) => full), ...failed].map(({ file }) => file).sort();
 }
 
-/** A backup that may not be read would stop a restore, and no flag helps with it. */
+/** A missing key or an archive is no fault of the file. A backup without read permission is one. */
 function isFault(file: string, { isDamaged, isOtherKey, isArchived }: BackupFault): boolean {
   return isDamaged || (hasBackupEnding(file) && !isOtherKey && !isArchived);
 }
